@@ -10,7 +10,7 @@ from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.model.spec import AlertSpec
-from alert_rules.queries.series import judges_of
+from alert_rules.queries.alert_labels import judges_of
 from alert_rules.texts.causes import with_cause
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.catalogue.verdicts import ALERT_OVERRULED

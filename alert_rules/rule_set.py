@@ -15,13 +15,14 @@ from alert_rules.model import budget
 from alert_rules.model.groups import RULES_MAX, Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import AlertRule, Part, RecordingRule, RuleError
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec
+from alert_rules.model.spec import KEPT_SECONDS, AlertSpec
 from alert_rules.queries.dialect import Dialect
 from alert_rules.queries.printing import printed
 from alert_rules.queries.promql import resolve
 from alert_rules.queries.rewriting import has_range_below, widened
 from alert_rules.recording.rules import recording_rules
 from alert_rules.recording.slow import SLOW_SECONDS
+from telemetry.alerting.alerts import OUTAGE
 from telemetry.scrape.duration import format_duration
 
 NOMAD_FILE = "rules/nomad.yml"

@@ -6,13 +6,14 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
+from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special, decided
 from alert_rules.recording.clients import UNLESS_DRAINED
 from alert_rules.recording.phrases import OF_THE_LEADER
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
 from telemetry.alerting import alerts
 from telemetry.alerting.advice import RESCHEDULED
+from telemetry.alerting.alerts import OUTAGE
 from telemetry.catalogue.metric import Unit
 from telemetry.nomad.source import LIST_SECONDS
 from telemetry.watching.polling import client_events

@@ -6,10 +6,11 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, Wording
+from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Context, Number, Special, Wording
 from alert_rules.recording.phrases import ALIVE, counted
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import RAFT
+from telemetry.alerting.alerts import OUTAGE
 from telemetry.catalogue.metric import Unit
 
 LISTS_SECONDS = 120.0

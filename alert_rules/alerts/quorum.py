@@ -10,10 +10,11 @@ from alert_rules.model.budget import SMALL_REGION, Onset
 from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, Wording, decided
+from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Context, Number, Special, Wording, decided
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.alerting import alerts
+from telemetry.alerting.alerts import OUTAGE
 from telemetry.catalogue.metric import Unit
 from telemetry.cluster import servers as verdicts
 from telemetry.nomad.source import LIST_SECONDS

@@ -7,11 +7,12 @@ from alert_rules.model import budget, worse
 from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
-from alert_rules.model.spec import OUTAGE, AlertSpec, Number, Special, decided
+from alert_rules.model.spec import AlertSpec, Number, Special, decided
 from alert_rules.recording.servers import cut_off
 from alert_rules.texts.causes import cause_or
 from alert_rules.texts.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
 from telemetry.alerting import alerts
+from telemetry.alerting.alerts import OUTAGE
 from telemetry.catalogue.metric import Unit
 
 _ZONE = "cluster, region, datacenter"

@@ -19,8 +19,9 @@ from alert_rules.model.groups import Group
 from alert_rules.model.promise import NO_PROMISE, Promise
 from alert_rules.model.rule_types import AlertRule, Part, Recorded, RecordingRule, RuleError
 from alert_rules.model.worse import WorseFault
+from alert_rules.queries.alert_labels import record_labels, subject_of
 from alert_rules.queries.parsing import parse
-from alert_rules.queries.series import firing_query, record_labels, subject_of
+from alert_rules.queries.series import firing_query
 from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
 from telemetry.alerting import alerts as definitions
 from telemetry.alerting.definition import AlertDefinition
@@ -31,9 +32,6 @@ from telemetry.shared.nomad_version import OLDEST_NOMAD, is_older
 
 _INDEX_SECONDS = 10.0
 """How often Nomad refreshes its Raft index gauges."""
-
-OUTAGE = ("NomadQuorumLost", "NomadNoLeader")
-"""The outage alerts. They explain nearly every other alert about a region's servers."""
 
 NOT_SCHEDULING = ("NomadKeyringBroken", "NomadEvalBrokerPaused", "NomadNoSchedulerWorkers")
 """The alerts that explain why a region with a leader places no allocations."""

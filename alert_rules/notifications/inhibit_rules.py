@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 from alert_rules.alerts import BY_NAME, INHIBITING, SPECS, inhibitions
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.notifications.routes import EQUAL_LABELS
+from alert_rules.queries.alert_labels import subject_of
 from alert_rules.queries.dialect import BY_PROMETHEUS, DECIDED_BY, INHIBITOR, INHIBITS_AS
 from alert_rules.queries.matchers import equal, one_of
-from alert_rules.queries.series import subject_of
 
 
 class _Form(Enum):

@@ -6,11 +6,8 @@ is scraped. It is a step of a rule, unless `is_step=False` promises users that i
 
 from functools import partial
 
-from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
-from telemetry.alerting.definition import AlertDefinition
 from telemetry.catalogue import CATALOGUE, TARGET_LABELS, verdicts
 from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit
-from telemetry.catalogue.workload import OWNER
 
 _SOURCE = "alert_rules/recording"
 _REGION = ("cluster", "region")
@@ -446,29 +443,6 @@ FEDERATED_MEMBERS = _sometimes(
 REGION_CUT_OFF = _sometimes(
     "outrider:region_cut_off", "Live gossip members of each region that has lost contact with all other regions."
 )
-
-
-def judges_of(alert: AlertDefinition) -> tuple[str, ...]:
-    """Return the labels that the processes which judge one record of *alert* have in common."""
-    # Both processes see the same skipped jobs, so those are one alert for the region.
-    return (*_REGION, "instance") if alert.is_own and not alert.subject else _REGION
-
-
-def subject_of(alert: AlertDefinition) -> tuple[str, ...]:
-    """Return the labels that say what a notification of *alert* is about."""
-    renamed = {"job": "exported_job", "agent": "instance", "zone": "datacenter"}
-    return (*judges_of(alert), *(renamed.get(name, name) for name in alert.subject))
-
-
-def labels_of(alert: AlertDefinition) -> tuple[str, ...]:
-    """Return the labels from `subject_of`, plus `datacenter` for routing alerts about an agent."""
-    return (*subject_of(alert), *(("datacenter",) if "agent" in alert.subject else ()))
-
-
-def record_labels(alert: AlertDefinition) -> tuple[str, ...]:
-    """Return the labels that a record of `serve` gives to *alert*."""
-    shared, owned = (TOGETHER, ABOUT) * alert.can_share, OWNER * ("job" in alert.subject)
-    return (*labels_of(alert), INCIDENT, *shared, *owned)
 
 
 def firing_query(alert: str) -> str:

@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from alert_rules.choices.settings import RuleSettings
+from alert_rules.queries.alert_labels import subject_of
 from alert_rules.queries.dialect import (
     ABOUT,
     CLUSTER,
@@ -20,7 +21,6 @@ from alert_rules.queries.dialect import (
     TOGETHER,
     Dialect,
 )
-from alert_rules.queries.series import subject_of
 from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers
 from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure

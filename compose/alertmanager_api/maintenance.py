@@ -10,12 +10,12 @@ from difflib import get_close_matches
 
 from alert_rules.alerts import enabled_specs, monitoring
 from alert_rules.choices.settings import RuleSettings
-from alert_rules.model.spec import OUTAGE
 from alert_rules.queries.dialect import CAUSED_BY
 from alert_rules.queries.matchers import alternatives, quoted
 from compose.alertmanager_api.api import Matcher
 from compose.alertmanager_api.job_patterns import is_pattern, job_regex
 from compose.settings.file import Settings
+from telemetry.alerting.alerts import OUTAGE
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.agent_names import AgentNames, can_mean
 

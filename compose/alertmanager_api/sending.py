@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from alert_rules.queries.series import record_labels
+from alert_rules.queries.alert_labels import record_labels
 from alert_rules.rule_set import rule_set
 from compose.alertmanager_api.addresses import reachable_urls
 from compose.alertmanager_api.relabelling import RelabelRule, relabelled, rules_in

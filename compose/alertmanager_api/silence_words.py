@@ -11,7 +11,6 @@ from enum import Enum
 
 from alert_rules.alerts import SPECS, monitoring
 from alert_rules.choices.settings import Severity
-from alert_rules.model.spec import OUTAGE
 from alert_rules.notifications import WATCHDOG
 from alert_rules.queries.dialect import (
     ABOUT,
@@ -29,6 +28,7 @@ from compose.alertmanager_api.api import Matcher, Silence
 from compose.alertmanager_api.job_patterns import pattern_in, unescaped
 from compose.alertmanager_api.maintenance import AT_RISK, silenceable_alerts
 from compose.settings.file import Settings
+from telemetry.alerting.alerts import OUTAGE
 from telemetry.scrape.description import AgentRole, Target
 
 ACKNOWLEDGED_BY, QUIET_BY = "Acknowledged by ", "Quiet for 1 hour, by "

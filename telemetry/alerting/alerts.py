@@ -42,6 +42,8 @@ NO_LEADER = _of_servers(
     numbers={"contact": 4.0},
     is_critical=True,
 )
+OUTAGE = (QUORUM_LOST.name, NO_LEADER.name)
+"""The outage alerts. They explain nearly every other alert about a region's servers."""
 TWO_LEADERS = _of_servers(
     "NomadTwoLeaders", titles=Titles("Two leaders", "Nomad has one leader again"), for_seconds=20.0, is_critical=True
 )

@@ -15,6 +15,7 @@ from msgspec.structs import force_setattr
 
 from telemetry.nomad.bodies import BodyError
 from telemetry.nomad.check_results import CheckResult
+from telemetry.nomad.defaults import STEADY_SECONDS
 from telemetry.nomad.group_bodies import (
     NANOSECONDS,
     Check,
@@ -176,10 +177,6 @@ class Allocation(msgspec.Struct, frozen=True, gc=False):
             return True
         ended = ((state.StartedAt, state.FinishedAt) for state in (self.TaskStates or {}).values())
         return any(seconds_of(end) - seconds_of(start) >= STEADY_SECONDS for start, end in ended if start and end)
-
-
-STEADY_SECONDS = 10.0
-"""How long a task must run to count as having served: Nomad's default `min_healthy_time`."""
 
 
 class Schedule(msgspec.Struct, frozen=True, gc=False):

@@ -3,9 +3,13 @@
 import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import NamedTuple
 
 from telemetry.shared.address import is_host_port, split_address
+
+_NAMES_MAX = 20_000
+"""How many parsed names are kept. Each word is compared with the name and the address of every client."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +73,7 @@ def _begins_with(longer: _Host, shorter: _Host) -> bool:
     return longer.labels[: len(shorter.labels)] == shorter.labels
 
 
+@lru_cache(maxsize=_NAMES_MAX)
 def _parsed(text: str) -> _Host:
     host = text
     port = None

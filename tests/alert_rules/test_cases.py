@@ -3,10 +3,10 @@
 import pytest
 
 from alert_rules.alerts import monitoring
-from alert_rules.model.spec import OUTAGE
 from alert_rules.notifications import WATCHDOG
 from alert_rules.queries.parsing import parse
 from alert_rules.rule_set import rule_set
+from telemetry.alerting.alerts import OUTAGE
 from tests.alert_rules.asking import Question, RulesFailed, Sample, ask
 from tests.alert_rules.case import Case, Place, fires, recorded
 from tests.alert_rules.case_series import unexplained

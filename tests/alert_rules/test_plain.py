@@ -11,9 +11,9 @@ from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.choices.settings import SHIPPED, Choice
 from alert_rules.mixin import rules as mixin
 from alert_rules.output.mixin_files import PROMETHEUS_FILE, RULES_FILE, mixin_files
+from alert_rules.queries.alert_labels import labels_of
 from alert_rules.queries.parsing import parse
 from alert_rules.queries.promql import resolve
-from alert_rules.queries.series import labels_of
 from alert_rules.queries.tree import Selector, Subquery, selectors, walk
 from alert_rules.reach import Reach
 from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set

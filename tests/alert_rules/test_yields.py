@@ -6,7 +6,7 @@ from functools import cache
 import pytest
 
 from alert_rules.alerts import SPECS
-from alert_rules.model.spec import OUTAGE
+from telemetry.alerting.alerts import OUTAGE
 from tests.alert_rules.asking import ask
 from tests.alert_rules.timeline import settings
 from tests.alert_rules.trial import rules_of

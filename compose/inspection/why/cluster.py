@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from alert_rules.alerts import BY_NAME
-from alert_rules.model.spec import OUTAGE
 from compose.alertmanager_api.firing import AlertSources, Firing
 from compose.inspection.servers.survey import Survey, survey
 from compose.inspection.why.answer import Answer, moment
@@ -15,7 +14,7 @@ from compose.inspection.why.gather import CannotExplain, Gatherer, cannot_read
 from compose.inspection.why.job import explain, why_about
 from compose.inspection.why.open_alerts import RECENT_SECONDS, OpenAlert, OpenAlerts
 from compose.inspection.why.suspects import suspects_in
-from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.alerts import JOB_DOWN, OUTAGE
 from telemetry.alerting.shared_causes import CAUSE_SECONDS
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.cluster.quorum import GONE, Quorum
@@ -325,15 +324,17 @@ def _worst_first(alerts: Sequence[Firing]) -> list[Firing]:
     active = {alert.incident or alert for alert in alerts if not alert.is_inhibited}
     newest_page = max((starts[key] for key in active & pages), default=0.0)
     newest_warning = max((starts[key] for key in active - pages), default=0.0)
+    # The alerts are listed from the quorum down to the jobs, and each level can be the cause of those below.
+    # One name needs no order, and loading that list takes a tenth of the command's time.
+    has_several_names = len({alert.name for alert in alerts}) > 1
+    order = {name: place for place, name in enumerate(BY_NAME)} if has_several_names else {}
 
     def rank(alert: Firing) -> tuple[float, ...]:
         start, is_page = starts[alert.incident or alert], (alert.incident or alert) in pages
         newest = newest_page if is_page else newest_warning
         is_older = alert.name not in OUTAGE and newest - start > OLDER_SECONDS
-        # The alerts are listed from the quorum down to the jobs, and each level can be the cause of those below.
-        order = list(BY_NAME).index(alert.name) if alert.name in BY_NAME else len(BY_NAME)
         age = -start if alert.job or alert.incident or is_older else -math.inf
-        return alert.is_inhibited, not is_page, is_older, age, order
+        return alert.is_inhibited, not is_page, is_older, age, order.get(alert.name, len(order))
 
     return sorted(alerts, key=rank)
 

@@ -23,8 +23,8 @@ class Document:
         assert isinstance(top, yaml.MappingNode), "the settings were parsed"
         self._text = text
         self._lines = {str(key.value): key.start_mark.line for key, _ in top.value}
+        self._original = _copied(top)
         self._top = _copied(top)
-        self._before = self._blocks()
 
     def has(self, *path: str) -> bool:
         """Return whether the file has a key at *path*, even with an empty value."""
@@ -69,13 +69,14 @@ class Document:
 
     def edited(self) -> str:
         """Return the original text with each changed top-level key rewritten. Comments between keys are kept."""
-        lines, blocks = self._text.splitlines(), self._blocks()
+        lines = self._text.splitlines()
+        before, blocks = _blocks(self._original), _blocks(self._top)
         starts = sorted(self._lines.values())
         ends = {start: _end(lines, limit) for start, limit in zip(starts, [*starts[1:], len(lines)], strict=True)}
         last = ends[starts[-1]]
-        lines[last:last] = [f"\n{block}" for key, block in blocks.items() if key not in self._before]
+        lines[last:last] = [f"\n{block}" for key, block in blocks.items() if key not in before]
         for key, start in reversed(self._lines.items()):
-            if blocks.get(key) != self._before.get(key):
+            if blocks.get(key) != before.get(key):
                 lines[start : ends[start]] = blocks.get(key, "").splitlines()
         text = "\n".join(lines) + "\n"
         # A file on one line, or with an anchor in a changed block, cannot be edited by lines.
@@ -92,11 +93,11 @@ class Document:
         pairs = {key.value: (key, value) for key, value in parent.value} | {path[-1]: (_node(path[-1]), new)}
         parent.value = list(pairs.values())
 
-    def _blocks(self) -> dict[str, str]:
-        return {
-            pair[0].value: _dumped(yaml.MappingNode(_MAPPING, [pair], flow_style=False)).rstrip("\n")
-            for pair in self._top.value
-        }
+
+def _blocks(top: yaml.MappingNode) -> dict[str, str]:
+    return {
+        pair[0].value: _dumped(yaml.MappingNode(_MAPPING, [pair], flow_style=False)).rstrip("\n") for pair in top.value
+    }
 
 
 def _end(lines: list[str], limit: int) -> int:
@@ -153,4 +154,4 @@ def _node(value: object) -> yaml.Node:
 
 
 def _dumped(node: yaml.Node) -> str:
-    return str(yaml.serialize(node, Dumper=yaml.SafeDumper, width=_ONE_LINE))
+    return str(yaml.serialize(node, Dumper=yaml.CSafeDumper, width=_ONE_LINE))

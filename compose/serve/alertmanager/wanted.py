@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 
 from alert_rules.alerts import INHIBITING
 from alert_rules.choices.settings import Severity
-from alert_rules.model.spec import OUTAGE
 from alert_rules.notifications.routes import TEAM
 from alert_rules.queries.dialect import ABOUT, CAUSED_BY, DECIDED_BY, INCIDENT
 from compose.alertmanager_api.grouping import AlertGroup, Fingerprint
@@ -16,7 +15,7 @@ from compose.serve.incidents import news
 from compose.serve.incidents.incident import Incident, Member, MemberId, Post, member_id
 from compose.serve.incidents.table import Membership, awaits_company
 from compose.serve.messages.writer import Messages, cause_label
-from telemetry.alerting.alerts import AT_RISK
+from telemetry.alerting.alerts import AT_RISK, OUTAGE
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.watching.present import Present

@@ -5,10 +5,9 @@ from enum import Enum
 
 import msgspec
 
-from alert_rules.model.spec import OUTAGE
 from compose.alertmanager_api.job_patterns import matches_job
 from compose.serve.incidents.incident import Incident, Member
-from telemetry.alerting.alerts import AT_RISK
+from telemetry.alerting.alerts import AT_RISK, OUTAGE
 from telemetry.alerting.records import AlertRecord, Subject
 
 _AGENT_LABELS = frozenset({"agent", "client", "server"})

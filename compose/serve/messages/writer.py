@@ -8,8 +8,8 @@ from urllib.parse import quote_plus
 from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.notifications.routes import TEAM
+from alert_rules.queries.alert_labels import judges_of, record_labels, subject_of
 from alert_rules.queries.dialect import ABOUT, CAUSED_BY, CLUSTER, INCIDENT, INSTANCE, REGION, TOGETHER
-from alert_rules.queries.series import judges_of, record_labels, subject_of
 from alert_rules.rule_set import rule_set
 from alert_rules.texts.causes import around_cause
 from compose.serve.messages.fields import Message, began_at, effect_of, end_of, job_name, name_of

@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
-from alert_rules.model.spec import OUTAGE
 from compose.serve.incidents.feed import STEP_SECONDS, IncidentFeed
 from compose.serve.incidents.table import IncidentTable
 from compose.serve.messages.writer import Messages
@@ -20,6 +19,7 @@ from compose.serve.sending.threads import repeat_in_thread
 from compose.serve.storage.state import RegionFiles
 from compose.serve.storage.state_folder import KeptFile
 from compose.settings.file import Settings
+from telemetry.alerting.alerts import OUTAGE
 from telemetry.shared.formats import Format
 from telemetry.shared.region_log import log_for
 from telemetry.shared.state_files import StateFile

@@ -8,7 +8,6 @@ from http import HTTPStatus
 
 from msgspec.structs import replace
 
-from alert_rules.model.spec import OUTAGE
 from compose.alertmanager_api.job_patterns import family_note, matches_note
 from compose.alertmanager_api.maintenance import STRANDED, MaintenanceError, risk_of, still_come
 from compose.inspection.silence_requests import ListedSilence
@@ -16,7 +15,7 @@ from compose.serve.answering.answers import Answers, IncidentState
 from compose.serve.answering.silences import LocalSilence, SilenceKind, new_silence
 from compose.serve.queries.callers import CallerRefused
 from compose.serve.web.views import RegionView
-from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.alerts import BY_NAME, OUTAGE
 from telemetry.alerting.records import Subject
 from telemetry.jobs.families import pattern_of
 from telemetry.shared.agent_names import AgentNames, matching

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import cached_property
 from urllib.parse import urlencode
 
-from alert_rules.queries.series import judges_of, subject_of
+from alert_rules.queries.alert_labels import judges_of, subject_of
 from compose.inspection.consul import last_read_of
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.gather import CannotExplain, Gatherer

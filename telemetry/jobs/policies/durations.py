@@ -4,7 +4,7 @@ The thresholds that an operator can set under `rules` are in `telemetry/alerting
 `RECOVERED_SECONDS` is in `telemetry/alerting/health.py`, because the alert records need it too.
 """
 
-from telemetry.nomad.job_bodies import STEADY_SECONDS as DEFAULT_MIN_HEALTHY_TIME
+from telemetry.nomad.defaults import STEADY_SECONDS as DEFAULT_MIN_HEALTHY_TIME
 
 # Whether a group works. All policies share this and `RECOVERED_SECONDS`, through `steadiness`.
 

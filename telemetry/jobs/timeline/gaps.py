@@ -9,7 +9,7 @@ from telemetry.jobs.observations.allocation import ObservedAllocation
 from telemetry.jobs.observations.group import Minimum
 from telemetry.jobs.timeline.model import Reason, StatusInterval
 from telemetry.jobs.timeline.replacements import FailedReplacement, Replacements
-from telemetry.nomad.job_bodies import STEADY_SECONDS
+from telemetry.nomad.defaults import STEADY_SECONDS
 
 
 def labelled(periods: Iterable[Interval], reason: Reason) -> list[StatusInterval]:

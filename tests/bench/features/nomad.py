@@ -6,6 +6,7 @@ from random import Random
 
 import msgspec
 
+from telemetry.nomad.source import ANY_NAMESPACE
 from tests.bench.large_cluster import ALLOCATIONS_EACH, GROUP, LargeNomad
 from tests.telemetry.watching.fake_nomad import GOLDEN
 
@@ -67,6 +68,8 @@ class Region(LargeNomad):
         """Return status, headers and body."""
         allocations = self.lists["/v1/allocations"]
         match path.split("/")[2:]:
+            case ["jobs"] if query.get("namespace") == [ANY_NAMESPACE]:
+                return _json([])
             case ["jobs"] if query.get("prefix", [""])[0]:
                 return self._page(self.lists[path], query)
             case ["job", job, "allocations"] if job in self.jobs:

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import NamedTuple
 
-from alert_rules.queries.series import subject_of
+from alert_rules.queries.alert_labels import subject_of
 from telemetry.alerting.alerts import BY_NAME
 
 LATE = "This message is late."
