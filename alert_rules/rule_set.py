@@ -79,10 +79,23 @@ def _interval_seconds(group: Group, settings: RuleSettings) -> float:
 @lru_cache(maxsize=8)  # one build or check asks for the same rules up to ten times
 def rule_set(settings: RuleSettings) -> RuleSet:
     """Return the rules for *settings*. Raises RuleError if a configured number or `for` is invalid."""
+    return _rules(enabled_specs(settings), settings)
+
+
+@lru_cache(maxsize=32)
+def alerts_named(names: frozenset[str], settings: RuleSettings) -> tuple[AlertRule, ...]:
+    """Return the enabled alerts among *names* as `rule_set` does, with the inhibitors that decide their `for`."""
+    needed = set(names)
+    while inhibitors := {cause for name in needed for cause in BY_NAME[name].silenced_by} - needed:
+        needed |= inhibitors
+    return _rules([spec for spec in enabled_specs(settings) if spec.alert in needed], settings).alerts
+
+
+def _rules(specs: Sequence[AlertSpec], settings: RuleSettings) -> RuleSet:
     recording = _widened(recording_rules(settings), budget.range_seconds(settings.times), settings)
     alerts: dict[str, AlertRule] = {}
     on_time: dict[str, AlertRule] = {}
-    for spec in causes_first(enabled_specs(settings)):
+    for spec in causes_first(specs):
         hold = _hold_seconds(spec, alerts, on_time, settings)
         rule = rule_of(spec, settings, hold)
         rule = on_time[spec.alert] = _kept(rule, _keep_firing_seconds(spec, settings.times))

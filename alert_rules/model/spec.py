@@ -211,6 +211,10 @@ class AlertSpec:
         """Return *settings* with the alert's numbers."""
         return Context(settings, self.chosen(settings.choices.get(self.alert, Choice())))
 
+    def severity_in(self, settings: RuleSettings) -> Severity:
+        """Return the severity that *settings* choose, or else the default."""
+        return settings.choices.get(self.alert, Choice()).severity or self.severity
+
     def onset_in(self, settings: RuleSettings) -> Onset:
         """Return the delay from the fault until the alert's `for` begins."""
         return self.context(settings).onset(self.onset)
@@ -312,7 +316,7 @@ class AlertSpec:
             if self.special.expr_with_both and settings.has_servers_and_clients
             else self.expr
         )
-        severity, labels = choice.severity or self.severity, {**settings.alert_labels, **choice.labels}
+        labels = {**settings.alert_labels, **choice.labels}
         if self.judged:
             labels = {"role": self.judged.role, **labels} if self.judged.role else labels
             expr = firing_query(self.alert)
@@ -325,7 +329,7 @@ class AlertSpec:
             record_labels=frozenset(record_labels(self.judged) if self.judged else ()),
             expr=substitute(expr, words, self.alert),
             parts=tuple(parts),
-            severity=severity,
+            severity=self.severity_in(settings),
             summary=summary,
             description=description,
             onset=self.onset_in(settings),

@@ -17,6 +17,7 @@ from importlib.resources import files
 from alert_rules.alerts import BY_NAME, silenced_by
 from alert_rules.choices.settings import SHIPPED, Choice, RuleSettings, Severity
 from alert_rules.mixin.rules import mixin_alerts, mixin_settings
+from alert_rules.model.rule_types import AlertRule
 from alert_rules.model.spec import AlertSpec, standard, windows
 from alert_rules.queries.dialect import CLUSTER, REGION, Dialect, is_of_watchers
 from alert_rules.queries.parsing import parse
@@ -28,7 +29,7 @@ from alert_rules.queries.tree import (
     selectors,
     transformed,
 )
-from alert_rules.rule_set import rule_of, rule_set
+from alert_rules.rule_set import alerts_named, rule_of, rule_set
 from alert_rules.runbooks.demo import for_demo
 from alert_rules.runbooks.mixin import for_mixin
 from alert_rules.runbooks.older_commands import with_older_ways
@@ -74,19 +75,21 @@ def runbook_names() -> list[str]:
 
 def runbook_pages(settings: RuleSettings = SHIPPED, subject: Subject = _NOTHING_KNOWN) -> dict[str, str]:
     """Return the page of each alert by its name, in alphabetical order."""
-    return dict(_pages(runbook_names(), settings, subject))
+    return dict(_pages(runbook_names(), rule_set(settings).alerts, settings, subject))
 
 
 def runbook_page(alert: str, settings: RuleSettings = SHIPPED, subject: Subject = _NOTHING_KNOWN) -> str:
     """Return the page of *alert*, which is one of `runbook_names`, with what is known about *subject* filled in."""
-    return dict(_pages([alert], settings, subject))[alert]
+    mentioned = (found[1] for found in _NUMBER.finditer(_with_shared_checks(source(f"{alert}.md"), alert)))
+    rules = alerts_named(frozenset(BY_NAME.keys() & {alert, *mentioned}), settings)
+    return dict(_pages([alert], rules, settings, subject))[alert]
 
 
 def mixin_runbook_pages(chosen: RuleSettings) -> dict[str, str]:
     """Return the page of each alert of the mixin by its name. Its queries show every cluster, whatever its labels."""
     settings = mixin_settings(chosen)
     rules = {rule.alert: rule for rule in mixin_alerts(chosen)}
-    prose, queries = _numbers(settings)
+    prose, queries = _numbers(rule_set(settings).alerts, settings)
     prose |= {f"{alert}.for": format_duration(rule.hold_seconds) for alert, rule in rules.items()}
     dialect = replace(settings.dialect, clusters=())
     pages = {}
@@ -104,8 +107,10 @@ def source(name: str) -> str:
     return (files(__package__) / name).read_text(encoding="utf-8")
 
 
-def _pages(alerts: Iterable[str], settings: RuleSettings, subject: Subject) -> Iterator[tuple[str, str]]:
-    prose, queries = _numbers(settings)
+def _pages(
+    alerts: Iterable[str], rules: Iterable[AlertRule], settings: RuleSettings, subject: Subject
+) -> Iterator[tuple[str, str]]:
+    prose, queries = _numbers(rules, settings)
     # Queries select the alert's own cluster, so they need no matcher for all clusters of the settings.
     dialect = replace(settings.dialect, clusters=())
     for alert in alerts:
@@ -253,12 +258,12 @@ def _samples() -> dict[str, dict[str, str]]:
     return samples
 
 
-def _numbers(settings: RuleSettings) -> tuple[dict[str, str], dict[str, str]]:
+def _numbers(rules: Iterable[AlertRule], settings: RuleSettings) -> tuple[dict[str, str], dict[str, str]]:
     """Return the value of each placeholder, such as `NomadCommitSlow.limit`, formatted for prose and for queries."""
-    rules = {rule.alert: rule for rule in rule_set(settings).alerts}
+    by_name = {rule.alert: rule for rule in rules}
     prose, queries = windows(settings), standard(settings)
     for alert, spec in BY_NAME.items():
-        rule = rules.get(alert)
+        rule = by_name.get(alert)
         prose[f"{alert}.for"] = format_duration(rule.hold_seconds if rule else spec.hold_seconds)
         prose[f"{alert}.severity"] = SEVERITIES[rule.severity if rule else spec.severity]
         values = spec.chosen(settings.choices.get(alert, Choice()))

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum
 
-from alert_rules.alerts import SPECS, monitoring
+from alert_rules.alerts import BY_NAME, SPECS, monitoring
 from alert_rules.choices.settings import Severity
 from alert_rules.notifications import WATCHDOG
 from alert_rules.queries.dialect import (
@@ -23,7 +23,6 @@ from alert_rules.queries.dialect import (
     TOGETHER,
 )
 from alert_rules.queries.matchers import alternatives
-from alert_rules.rule_set import rule_set
 from compose.alertmanager_api.api import Matcher, Silence
 from compose.alertmanager_api.job_patterns import pattern_in, unescaped
 from compose.alertmanager_api.maintenance import AT_RISK, silenceable_alerts
@@ -317,10 +316,8 @@ def _is_implied(matcher: Matcher, matchers: _ByLabel, settings: Settings) -> boo
     """Return whether *matcher* only repeats a label that the named alert has anyway."""
     implied = _fixed_labels(settings)
     alert = _value_of(matchers, _ALERTNAME)
-    if alert and matcher.name == _SEVERITY:
-        for rule in rule_set(settings.rules).alerts:
-            if rule.alert == alert:
-                implied[_SEVERITY] = rule.severity.value
+    if alert and matcher.name == _SEVERITY and alert in BY_NAME:
+        implied[_SEVERITY] = BY_NAME[alert].severity_in(settings.rules).value
     return matcher.name in implied and matcher == Matcher(matcher.name, implied[matcher.name])
 
 

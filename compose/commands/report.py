@@ -174,7 +174,7 @@ def _settings(request: Request, url: str) -> tuple[Settings | None, ShortSetting
     if is_optional and not request.cluster:
         return None, None
     try:
-        settings = load_any_settings(request.path)
+        settings = load_any_settings(request.path, checks_rules=False)
     except SettingsError as error:
         if not is_optional:
             raise

@@ -177,7 +177,7 @@ def add_command(
         request = partial(_request, SilenceAction.ADD, created_by=getpass.getuser(), **fields)
         if _ask_serve(file, alertmanager, options, request):
             return
-        settings = load_settings(file)
+        settings = load_settings(file, checks_rules=False)
         clock = SystemClock()
         where = Where(region=region, cluster=cluster)
         if job is None:
@@ -240,10 +240,10 @@ def _added_together(silences: Collection[Silence], settings: Settings) -> list[l
 def _alertmanagers_and_settings(file: Path, url: str | None) -> tuple[Alertmanagers, Settings]:
     """With a *url*, the settings only improve the words for a silence, so the file may be missing or invalid."""
     if not url:
-        settings = load_settings(file)
+        settings = load_settings(file, checks_rules=False)
         return alertmanagers_for(None, settings), settings
     try:
-        settings = load_settings(file)
+        settings = load_settings(file, checks_rules=False)
     except SettingsError:
         settings = parse_settings(_NO_SETTINGS)
     return alertmanagers_for(url, None), settings

@@ -25,7 +25,7 @@ def locate(request: Request, settings: Settings | None = None) -> Destination:
     if request.file is None and not request.path.exists():
         return _without_file(request, shell)
     try:
-        loaded = settings or load_any_settings(request.path)
+        loaded = settings or load_any_settings(request.path, checks_rules=False)
         if isinstance(loaded, ShortSettings):
             return _with_short_file(request, shell, loaded)
         search = FileSearch(request, shell, loaded)

@@ -102,23 +102,28 @@ PLACEHOLDERS: dict[str, object] = {
 """Complete a short file, so that it is checked like any other. No command connects to these addresses."""
 
 
-def load_settings(path: Path) -> Settings:
-    """Read outrider.yaml; raise SettingsError, one sentence with file, line, field, value and remedy."""
+def load_settings(path: Path, *, checks_rules: bool = True) -> Settings:
+    """Read outrider.yaml; raise SettingsError, one sentence with file, line, field, value and remedy.
+
+    With *checks_rules*, each `for` must fit the alerts that inhibit its rule. A command that uses no rule turns that off:
+    building the rules would double its time, and such a mistake must not stop it during an outage.
+    """
     text = read_text(path)
     refuse_short_file(text, str(path))
-    return parse_settings(text, str(path))
+    return parse_settings(text, str(path), checks_rules=checks_rules)
 
 
-def load_any_settings(path: Path) -> Settings | ShortSettings:
+def load_any_settings(path: Path, *, checks_rules: bool = True) -> Settings | ShortSettings:
     """Read outrider.yaml for a command that also works without the full installation. Raises SettingsError."""
     text = read_text(path)
-    return _short_settings(text, str(path)) or parse_settings(text, str(path))
+    short = _short_settings(text, str(path), checks_rules=checks_rules)
+    return short or parse_settings(text, str(path), checks_rules=checks_rules)
 
 
 def refuse_short_file(text: str, file: str) -> None:
     """Raise SettingsError if *text* is a valid file for `serve --notify` that lists no servers."""
     try:
-        short = _short_settings(text, file)
+        short = _short_settings(text, file, checks_rules=False)
     except SettingsError:
         return  # The caller's own reading names the mistake.
     if short is not None:
@@ -128,27 +133,27 @@ def refuse_short_file(text: str, file: str) -> None:
         )
 
 
-def _short_settings(text: str, file: str) -> ShortSettings | None:
+def _short_settings(text: str, file: str, *, checks_rules: bool) -> ShortSettings | None:
     node = parse_mapping(text, file)
     top = Section(file, "", node)
     if not is_short(top):
         return None
-    whole = settings_of(*completed(node, PLACEHOLDERS, file))
+    whole = settings_of(*completed(node, PLACEHOLDERS, file), checks_rules=checks_rules)
     return ShortSettings(
         rules=whole.rules, serve=read_serve(top), consul=read_lookups(top, None).consul, job_defaults=whole.job_defaults
     )
 
 
-def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
+def parse_settings(text: str, file: str = "outrider.yaml", *, checks_rules: bool = True) -> Settings:
     """Return the settings in *text*; *file* names it in errors."""
     top = read_sections(text, file)
-    settings = settings_of(top, text)
+    settings = settings_of(top, text, checks_rules=checks_rules)
     if settings.rules.has_serve:
         refuse_templates(top, settings.rules, settings.description)
     return settings
 
 
-def settings_of(top: Section, text: str) -> Settings:
+def settings_of(top: Section, text: str, *, checks_rules: bool = True) -> Settings:
     """Return the settings in *top*, which is the parsed *text*."""
     backend, times, login = read_backend(top)
     serve = read_serve(top)
@@ -216,7 +221,8 @@ def settings_of(top: Section, text: str) -> Settings:
         named_watchers=frozenset(name for name in _WATCHERS if top.has(name)),
     )
     top.finish()
-    _check_rules(top, rules)
+    if checks_rules:
+        _check_rules(top, rules)
     return settings
 
 
@@ -249,7 +255,7 @@ def _expected(region: Region) -> ExpectedRegion:
 
 def _check_rules(top: Section, rules: RuleSettings) -> None:
     if all(choice.hold_seconds is None for choice in rules.choices.values()):
-        return  # The rules can refuse only a `for`. To build them would double the time of a short command.
+        return  # The rules can refuse only a `for`.
     try:
         rule_set(rules)
     except RuleError as error:

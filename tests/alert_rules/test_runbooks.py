@@ -33,6 +33,19 @@ def test_every_page_is_where_the_annotation_points():
     assert set() == linked - artefacts(settings).keys()
 
 
+@pytest.mark.parametrize(
+    "settings",
+    [
+        SHIPPED,
+        replace(SHIPPED, has_serve=not SHIPPED.has_serve, times=replace(SHIPPED.times, scrape_interval_seconds=15.0)),
+        replace(SHIPPED, choices={"NomadQuorumLost": Choice(hold_seconds=300), "NomadNoLeader": Choice(enabled=False)}),
+    ],
+)
+def test_one_page_has_the_same_numbers_as_in_the_set_of_all_pages(settings):
+    """One page builds only the rules that it needs."""
+    assert runbook_pages(settings) == {alert: runbook_page(alert, settings) for alert in PAGES}
+
+
 def test_every_page_keeps_the_rules():
     """One failure names all problems."""
     found = [problem for alert in PAGES for problem in problems(alert)]

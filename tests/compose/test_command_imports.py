@@ -32,7 +32,7 @@ def run(tmp_path):
     nomad.answers |= {path: (200, json.dumps(body).encode()) for path, body in bodies.items()}
     address = nomad.target.address
     settings = {"cluster": "c", "servers": [{"name": "s1", "address": address}], "serve": {"address": address}}
-    settings["rules"] = {"NomadCommitSlow": {"limit": "900ms"}, "NomadDrainStuck": {"enabled": False}}
+    settings["rules"] = {"NomadCommitSlow": {"limit": "900ms", "for": "20m"}, "NomadDrainStuck": {"enabled": False}}
     (tmp_path / "outrider.yaml").write_text(json.dumps(settings | {"alertmanager": address, "prometheus": address}))
 
     def run(words):
@@ -54,6 +54,8 @@ def run(tmp_path):
         ("why job-00001", 'Job "job-00001"'),
         ("why", "NomadNoLeader"),
         ("ok-to-stop s1", "Asked cluster c"),
+        ("ok-to-stop c0", "Asked cluster c"),
+        ("recovery-plan", "No plan"),
         ("report", "Report for c/global"),
         ("top", "s1.global"),
         ("silence list", "Nothing is silenced"),
@@ -72,6 +74,14 @@ def test_runbook_loads_no_agent_or_dashboard(run):
 
     assert "# NomadJobDown" in output
     assert [] == sorted(name for name in modules if name.startswith(AGENT_AND_DASHBOARDS))
+
+
+def test_a_for_that_the_rules_refuse_stops_build_but_not_why(run, tmp_path):
+    file = tmp_path / "outrider.yaml"
+    file.write_text(file.read_text().replace('"20m"', '"1s"'))
+
+    assert "NomadCommitSlow: `for` is 1s" in run("build")[0]
+    assert 'Job "job-00001"' in run("why job-00001")[0]
 
 
 def test_serve_loads_its_modules_at_the_start(run):
