@@ -54,3 +54,15 @@ def test_an_upgrade_after_a_quiet_time_is_dated(collector, region_state):
         collector._compare_clients(comparison, NOW + seconds)
 
     assert ["It went from Nomad 1.10.0 to 1.11.3"] == [found.change.text for found in comparison.take()[0]]
+
+
+def test_a_large_region_is_compared_less_often_but_not_while_a_job_waits_to_be_read(collector, monkeypatch):
+    comparison = Comparison({})
+    jobs = [_KnownJob(("default", f"job-{number}"), 7, 0.0, "", is_run=False) for number in range(20_000)]
+    monkeypatch.setattr(collector, "_read_job", lambda *_: None)
+
+    collector._compare_jobs(comparison, None, jobs, NOW)
+    assert 20 == collector.pause_seconds
+
+    collector._compare_jobs(comparison, None, [*jobs, _KnownJob(WEB, 8, NOW, "", is_run=False)], NOW)
+    assert 5 == collector.pause_seconds

@@ -30,6 +30,8 @@ from telemetry.watching.state.settings import ExporterSettings
 log = logging.getLogger("outrider.serve")
 
 ROUND_SECONDS = 5.0
+JOBS_PER_SECOND = 1_000
+"""A large region is compared less often while nothing changes, because each round looks at every job."""
 LISTS_SECONDS = 30.0
 """How often the variables and the servers are listed."""
 READS_MAX = 20
@@ -117,12 +119,17 @@ class ChangeCollector:
         """What the list lacks at present, in sentences."""
         return list(self._gaps.values()) if self._settings else []
 
+    @property
+    def pause_seconds(self) -> float:
+        """The time until the next round."""
+        return max(ROUND_SECONDS, len(self._marked_jobs or ()) / JOBS_PER_SECOND)
+
     def metrics(self) -> bytes:
         """Return the series of the recent versions in Prometheus' text format."""
         return text_of(Sampled(series.DEPLOYED_AT, at, labels) for labels, at in self._deployed.items()).encode()
 
     def _run(self) -> None:
-        while not self._stop.wait(ROUND_SECONDS):
+        while not self._stop.wait(self.pause_seconds):
             try:
                 self.step()
             except StoreError:
