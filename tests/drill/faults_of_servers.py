@@ -79,8 +79,11 @@ _THAWED_SECONDS = 60.0
 """Time for the counters of a resumed former leader to pass through a scrape, an evaluation and a notification."""
 
 AT_RISK = one("NomadQuorumAtRisk")
-SHRUNK = one("NomadClusterShrunk", needs_seconds=_PRUNED_SECONDS)
-"""Autopilot shrinks five servers to three voters, which ends NomadQuorumAtRisk. The fall-back waits for that."""
+SHRUNK = Arrival(alerts=("NomadClusterShrunk",), needs_seconds=_PRUNED_SECONDS, logged="command=RemoveServer")
+"""Autopilot shrinks five servers to three voters, which ends NomadQuorumAtRisk. The fall-back waits for that.
+
+Nomad's gossip has needed from 39 to 74 s to mark a server as failed that was cut off.
+"""
 DOWN = one("NomadServerDown")
 UNHEALTHY = one("NomadServerUnhealthy")
 LOST = one("NomadQuorumLost")
@@ -88,8 +91,15 @@ LOSS = one("NomadQuorumLost", "NomadNoLeader")
 """Prometheus is cut off from the servers. Outside containers `serve` still reaches them, and finds no leader."""
 CLIENTS_DOWN = one("NomadManyClientsDown")
 _HEARTBEATS_MISSED = SideEffect("NomadHeartbeatsMissed", "node TTL expired")
-_STRANDED_CLIENTS = (_HEARTBEATS_MISSED, SideEffect("NomadManyClientsDown", "node TTL expired", times=2))
-"""A real Nomad's client can wait 40 s for a follower that hangs, and the leader marks the client as down meanwhile."""
+_STRANDED_CLIENTS = (
+    _HEARTBEATS_MISSED,
+    SideEffect("NomadClientDown", "node TTL expired"),
+    SideEffect("NomadManyClientsDown", "node TTL expired", times=2),
+)
+"""A real Nomad's client can wait 40 s for a follower that hangs, and the leader marks the client as down meanwhile.
+
+If it was 20 s or more until the client returned, NomadClientDown is true too.
+"""
 
 
 def _one_lost(of_five: Arrival) -> dict[int, tuple[Arrival, ...]]:

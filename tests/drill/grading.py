@@ -45,6 +45,8 @@ class Arrival:
     *at_most* limits the notifications with new alerts. It exceeds 1 if several subjects may be detected in separate
     evaluations. An empty *region* means the first region. *ends_by_itself* allows a "resolved" before the fault is healed.
     *needs_rule* demands that the alert's rule fires in Prometheus, even if `serve` sends the notification.
+    If a real Nomad takes a varying time to meet the condition, *logged* is what its servers then log. The time of the last such
+    line replaces *needs_seconds*.
     """
 
     alerts: tuple[str, ...]
@@ -53,6 +55,7 @@ class Arrival:
     region: str = ""
     ends_by_itself: bool = False
     needs_rule: bool = False
+    logged: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

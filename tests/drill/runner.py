@@ -3,6 +3,8 @@
 import math
 import random
 from collections.abc import Callable, Sequence
+from dataclasses import replace
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Protocol
@@ -178,6 +180,7 @@ class FaultRunner:
         else:
             note, is_well = self._end(fault)
         side_effects = {each.alert for each in logged if self._times_logged(each) - logged[each] >= each.times}
+        arrivals = [self._dated(each, began, healed) for each in fault.arrives[len(stage.servers)]]
         runs = []
         for view in self._views:
             quiet = self._clock.wall() - view.observer.quiet_seconds()
@@ -186,7 +189,7 @@ class FaultRunner:
                 healed_at=round(healed - began, 3),
                 quiet_at=round(max(quiet, healed) - began, 3) if is_well and view.is_quiet() else None,
             )
-            judgement, remark = judge(expected[view], observed, side_effects), note
+            judgement, remark = judge(view.expected(arrivals), observed, side_effects), note
             if (limit := fault.limit) and judgement.verdict is not Grade.OK:
                 predicted = judge(view.expected(limit.arrives), observed, side_effects)
                 if predicted.verdict is Grade.OK:
@@ -196,8 +199,18 @@ class FaultRunner:
         return runs
 
     def _times_logged(self, effect: SideEffect) -> int:
+        return len(self._lines_with(effect.logged))
+
+    def _dated(self, arrival: Arrival, began: float, healed: float) -> Arrival:
+        """Return *arrival* with the time that Nomad has needed in this run, if its log shows that."""
+        lines = self._lines_with(arrival.logged) if arrival.logged else []
+        times = (datetime.fromisoformat(line.split()[0]).timestamp() for line in lines)
+        met_at = max((at for at in times if began <= at <= healed), default=None)
+        return arrival if met_at is None else replace(arrival, needs_seconds=met_at - began)
+
+    def _lines_with(self, words: str) -> list[str]:
         logs = self._stage.directory.glob("logs/server-*.log")
-        return sum(log.read_text("utf-8", "replace").count(effect.logged) for log in logs)
+        return [line for log in logs for line in log.read_text("utf-8", "replace").splitlines() if words in line]
 
     def prepare(self) -> None:
         """Get a healthy cluster whose Prometheus and Alertmanager have no data from earlier faults.

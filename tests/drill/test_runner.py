@@ -208,6 +208,21 @@ def test_a_side_effect_needs_new_lines_in_the_log_of_a_real_nomad(tmp_path, monk
     assert verdict is run(made.for_agents(is_nomad=is_nomad), PAGE)[0].verdict
 
 
+@pytest.mark.parametrize(("removed_after", "verdict"), [(-60.0, Grade.OK), (5.0, Grade.LATE), (45.0, Grade.OK)])
+def test_a_promise_counts_from_the_line_that_nomad_logs(tmp_path, monkeypatch, removed_after, verdict):
+    """Without a line during the fault, the drill assumes the usual 40 s."""
+    log = tmp_path / "logs/server-1.log"
+    log.parent.mkdir()
+    monkeypatch.setattr(PlayedStage, "directory", tmp_path)
+    made = fault(replace(one(LOST, needs_seconds=40.0), logged="removed"))
+    ran, _ = run(made, Played(LOST, pending=49.0, firing=49.0, told=50.0, over=200.0, told_over=205.0))
+    log.write_text(f"    {datetime.fromtimestamp(ran.began + removed_after, UTC).isoformat()} [INFO] removed\n")
+
+    ran, _ = run(made, Played(LOST, pending=49.0, firing=49.0, told=50.0, over=200.0, told_over=205.0))
+
+    assert verdict is ran.verdict
+
+
 def test_an_alert_at_the_end_of_a_silent_fault_is_unexpected():
     """After healing there is time for a scrape, an evaluation and a notification."""
     echo = Played("NomadServerDown", pending=41.0, firing=41.0, told=44.0, over=60.0, told_over=65.0)
