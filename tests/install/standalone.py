@@ -55,7 +55,8 @@ def install(folder):
     pip = [sys.executable, "-m", "pip", "--quiet"]
     subprocess.run([*pip, "wheel", "--no-deps", "./clone"], cwd=folder, check=True)
     shutil.rmtree(folder / "clone")
-    subprocess.run([sys.executable, "-m", "venv", "--without-pip", folder / "venv"], check=True)
+    # The link to this Python can lie in root's home, as with pyenv.
+    subprocess.run([Path(sys.executable).resolve(), "-m", "venv", "--without-pip", folder / "venv"], check=True)
     subprocess.run([*pip, "--python", folder / "venv/bin/python", "install", *folder.glob("*.whl")], check=True)
 
 
