@@ -7,8 +7,6 @@ one for each job that differs. A job had no totals outside of its first and last
 import sqlite3
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
-from itertools import groupby
-from operator import itemgetter
 from typing import NamedTuple, Self
 
 from telemetry.history import queries
@@ -159,22 +157,18 @@ def availability(
     rows = database.execute("SELECT * FROM days WHERE day >= ? AND day < ?", (days.start, days.stop))
     usual = {row[0]: Totals(*row[1:]) for row in rows}
     lives = [life for life in _lives(database, keys) if life.first_day < days.stop and life.last_day >= days.start]
-    query = "SELECT * FROM job_days WHERE job = ? AND day >= ? AND day < ?"
-    unusual_rows = [row for life in lives for row in database.execute(query, (life.id, days.start, days.stop))]
+    deviations = [_deviation(database, life, days) for life in lives]
     database.rollback()
 
-    unusual = {job: list(own) for job, own in groupby(unusual_rows, itemgetter(0))}
     shared: dict[tuple[int, int, int], Totals] = {}
     found = []
-    for life in lives:
+    for life, deviation in zip(lives, deviations, strict=True):
         # A job of the first day may be older than the totals.
         first_day = days.start if life.first_day <= first_stored_day else max(life.first_day, days.start)
         span = first_day, min(life.last_day, days.stop), life.known_from
         if span not in shared:
             shared[span] = _sum_of(_usual_day(day, usual, *span) for day in days)
-        own = unusual.get(life.id, [])
-        replaced = (Totals(*(-part for part in usual[row[1]])) for row in own)
-        totals = _sum_of([shared[span], *replaced, *(Totals(*row[2:]) for row in own)])
+        totals = _sum_of((shared[span], deviation))
         found.append(_availability_of(life, totals, len(days)))
     return found
 
@@ -184,6 +178,17 @@ def _lives(database: sqlite3.Connection, keys: Collection[JobKey] | None) -> lis
         return [_Life(*row) for row in database.execute("SELECT * FROM day_jobs")]
     query = "SELECT * FROM day_jobs WHERE namespace = ? AND job = ?"
     return [_Life(*row) for key in keys for row in database.execute(query, key)]
+
+
+def _deviation(database: sqlite3.Connection, life: _Life, days: range) -> Totals:
+    """Return by how much the unusual *days* of a job differ from the usual ones. A part can be negative."""
+    sums = database.execute(
+        "SELECT sum(own.down - usual.down), sum(own.planned - usual.planned), sum(own.unknown - usual.unknown),"
+        " sum(own.off - usual.off), sum(own.outages - usual.outages)"
+        " FROM job_days AS own JOIN days AS usual USING (day) WHERE job = ? AND day >= ? AND day < ? GROUP BY job",
+        (life.id, days.start, days.stop),
+    ).fetchone()
+    return Totals(*sums) if sums else Totals()
 
 
 def _usual_day(day: int, usual: dict[int, Totals], first_day: int, last_day: int, known_from: int) -> Totals:

@@ -34,9 +34,10 @@ def availability(
 
     old_seconds = midnight(old_days.stop) - midnight(old_days.start)
     new_seconds = max(0.0, min(period.end, now) - start)
-    states = queries.states(database, now) if keys is None else {}
+    only_older = older.keys() - newer.keys()
+    states = queries.states(database, now) if only_older and keys is None else {}
     jobs = [_joined(older[key], job) if key in older else _with_off(job, old_seconds) for key, job in newer.items()]
-    for key in older.keys() - newer.keys():
+    for key in only_older:
         job = replace(older[key], state=states.get(key, older[key].state))
         jobs.append(_with_off(job, new_seconds))
     return sorted(jobs, key=_key_of)
