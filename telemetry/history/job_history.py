@@ -232,6 +232,11 @@ class JobHistory:
         with self._reading() as database:
             return targets.budgets(database, self.now(), month, jobs)
 
+    def monthly_budgets(self, job: tuple[str, str], months: Iterable[CalendarMonth]) -> dict[CalendarMonth, Budget]:
+        """Return the budget of *job* in each of *months* in which it had a target and existed."""
+        with self._reading() as database:
+            return targets.monthly_budgets(database, self.now(), job, months)
+
     def present_budgets(self) -> Budgets:
         """Return the budgets of this month as they were last read. It does not touch the disk."""
         return self._budgets if self._settings else Budgets(is_off=True)

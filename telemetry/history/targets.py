@@ -5,7 +5,7 @@ first target also applies to the months before it, so that a team can ask about 
 """
 
 import sqlite3
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Mapping
 
 from telemetry.history import long_periods, queries
 from telemetry.history.availability import SERVING_TYPES, JobAvailability
@@ -14,6 +14,9 @@ from telemetry.jobs.budget import Budget, verdict_of
 from telemetry.jobs.intervals import Interval
 from telemetry.jobs.jobs import JobKey
 from telemetry.shared.months import CalendarMonth
+
+_Row = tuple[str, str, str, float]
+"""A row of `targets`: the namespace, the job, the month of the change, and the percentage."""
 
 
 def write(database: sqlite3.Connection, changes: HistoryWrite) -> None:
@@ -34,8 +37,23 @@ def budgets(
     database: sqlite3.Connection, now: float, month: CalendarMonth, keys: Collection[JobKey] | None = None
 ) -> list[Budget]:
     """Return the budget of each job that had a target and existed in *month*, or only of those in *keys*."""
-    targets = _targets_in(database, month)
-    chosen = [key for key, percent in targets.items() if percent and (keys is None or key in keys)]
+    rows = database.execute("SELECT * FROM targets ORDER BY namespace, job, month")
+    targets = {key: percent for key, percent in _targets_in(rows, month).items() if keys is None or key in keys}
+    return _budgets(database, now, month, targets)
+
+
+def monthly_budgets(
+    database: sqlite3.Connection, now: float, key: JobKey, months: Iterable[CalendarMonth]
+) -> dict[CalendarMonth, Budget]:
+    """Return the budget of one job in each of *months* in which it had a target and existed."""
+    rows = database.execute("SELECT * FROM targets WHERE namespace = ? AND job = ? ORDER BY month", key).fetchall()
+    return {month: budget for month in months for budget in _budgets(database, now, month, _targets_in(rows, month))}
+
+
+def _budgets(
+    database: sqlite3.Connection, now: float, month: CalendarMonth, targets: Mapping[JobKey, float]
+) -> list[Budget]:
+    chosen = [key for key, percent in targets.items() if percent]
     if not chosen:
         return []
     is_over = queries.SeenTimes(database, now).kept.end >= month.end
@@ -45,10 +63,11 @@ def budgets(
     return [_budget_of(job, targets[job.namespace, job.job], month, is_over=is_over) for job in ran]
 
 
-def _targets_in(database: sqlite3.Connection, month: CalendarMonth) -> dict[JobKey, float]:
+def _targets_in(rows: Iterable[_Row], month: CalendarMonth) -> dict[JobKey, float]:
+    """*rows* has the targets of each job, the oldest first."""
     targets: dict[JobKey, float] = {}
     name = str(month)
-    for namespace, job, changed_in, percent in database.execute("SELECT * FROM targets ORDER BY namespace, job, month"):
+    for namespace, job, changed_in, percent in rows:
         if changed_in <= name or (namespace, job) not in targets:
             targets[namespace, job] = percent
     return targets

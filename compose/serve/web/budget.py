@@ -35,5 +35,5 @@ def months_of(job_history: JobHistory, job: tuple[str, str]) -> list[ShownMonth]
     """Return the last twelve months, the oldest first. It is empty if the job had no target. Raises StoreError."""
     present = CalendarMonth.of(job_history.now())
     months = [present.plus(offset) for offset in range(1 - MONTHS, 1)]
-    shown = [ShownMonth(month, next(iter(job_history.budgets(month, [job])), None)) for month in months]
-    return shown if any(month.budget for month in shown) else []
+    budgets = job_history.monthly_budgets(job, months)
+    return [ShownMonth(month, budgets.get(month)) for month in months] if budgets else []
