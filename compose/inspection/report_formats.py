@@ -5,18 +5,20 @@ import io
 import json
 import math
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Any
 
 import msgspec
 
-from compose.inspection.report import EndingCount, NoiseSource, Report, ReportedIncident, Reports
+from compose.inspection.report import AlertCount, EndingCount, NoiseSource, Report, ReportedIncident, Reports, Team
 from compose.inspection.text_tables import table_lines, wrapped
 from telemetry.alerting.records import listed
+from telemetry.changes.change import Change
 from telemetry.cluster.leadership import LeaderChange
-from telemetry.history.availability import SERVING_TYPES
+from telemetry.history.availability import SERVING_TYPES, FailedRuns, JobAvailability
 from telemetry.jobs.budget import Budget
 from telemetry.shared.durations import short_duration
 from telemetry.shared.terminal import printable
@@ -36,12 +38,18 @@ PASTE = (
 )
 
 
-class ReportTable(NamedTuple):
-    """A table of texts."""
+@dataclass(frozen=True, slots=True)
+class ReportTable[Entry]:
+    """A table of texts, with a row for each of its *entries*."""
 
     title: str
     header: tuple[str, ...]
-    rows: list[tuple[str, ...]]
+    entries: Sequence[Entry]
+    row_of: Callable[[Entry], tuple[str, ...]]
+
+    def rows(self, limit: int | None = None) -> list[tuple[str, ...]]:
+        """Return all rows, or the first *limit*."""
+        return [self.row_of(entry) for entry in self.entries[:limit]]
 
 
 def date_of(at: float) -> str:
@@ -65,81 +73,61 @@ def _jobs_of(incident: ReportedIncident) -> str:
     return listed(f"{namespace}/{job}{marks.get((namespace, job), '')}" for namespace, job in incident.jobs) or "-"
 
 
-def tables_of(report: Report) -> Iterator[ReportTable]:
+def tables_of(report: Report) -> Iterator[ReportTable[Any]]:
     """Yield the tables that every format but JSON and CSV shows."""
-    yield _incident_table(report.incidents)
+    header: tuple[str, ...] = ("Opened", "Duration", "Incident", "Jobs", "Cause")
+    yield ReportTable("Incidents", header, report.incidents, _incident_row)
     times = ("Availability", "Down", "Unknown")
-    yield ReportTable(
-        "Availability by team",
-        ("Team", "Jobs", *times),
-        [
-            (
-                each.team or "-",
-                str(each.jobs),
-                exact_percent(each.availability),
-                short_duration(each.down_seconds),
-                short_duration(each.unknown_seconds),
-            )
-            for each in report.teams
-        ],
-    )
-    yield ReportTable(
-        "Availability by job",
-        ("Job", "Team", *times, "Outages", "State"),
-        [
-            (
-                *(f"{each.namespace}/{each.job}", each.team or "-", exact_percent(each.availability)),
-                *(
-                    short_duration(each.down_seconds),
-                    short_duration(each.unknown_seconds),
-                    str(each.outages),
-                    each.state.value,
-                ),
-            )
-            for each in report.jobs
-            if each.type in SERVING_TYPES
-        ],
-    )
+    yield ReportTable("Availability by team", ("Team", "Jobs", *times), report.teams, _team_row)
+    serving = [job for job in report.jobs if job.type in SERVING_TYPES]
+    yield ReportTable("Availability by job", ("Job", "Team", *times, "Outages", "State"), serving, _job_row)
     if report.budgets:
-        yield _budget_table(report.budgets)
-    yield ReportTable(
-        "Failed runs",
-        ("Job", "Team", "Runs", "Last", "Reason"),
-        [
-            (
-                *(f"{each.namespace}/{each.job}", each.team or "-", str(each.count), date_of(each.last.launched_at)),
-                f"{each.last.result.value}: {each.last.reason}",
-            )
-            for each in report.failed_runs
-        ],
-    )
-    yield ReportTable(
-        "Alerts that fired most",
-        ("Alert", "Times", "Firing"),
-        [(each.alert, str(each.count), short_duration(each.firing_seconds)) for each in report.alerts],
-    )
-    yield ReportTable(
-        "Changes",
-        ("Time", "Subject", "Change"),
-        [(date_of(each.at), each.subject, each.description) for each in report.changes],
-    )
+        header = ("Job", "Target", "Result", "Budget left", *times)
+        yield ReportTable(f"Targets for {report.budgets[0].month}", header, report.budgets, _budget_row)
+    yield ReportTable("Failed runs", ("Job", "Team", "Runs", "Last", "Reason"), report.failed_runs, _failed_runs_row)
+    yield ReportTable("Alerts that fired most", ("Alert", "Times", "Firing"), report.alerts, _alert_row)
+    yield ReportTable("Changes", ("Time", "Subject", "Change"), report.changes, _change_row)
     if report.leader_changes is not None:
-        yield _leader_table(report.leader_changes)
+        header = ("Time", "Leader", "Previous", "Without a leader")
+        yield ReportTable("Changes of leader", header, report.leader_changes, _leader_row)
     if report.noise is not None:
-        yield _noise_table(report.noise.sources)
+        header = ("Source", "Messages", "Alerts", "How they ended", "Advice")
+        yield ReportTable("Noise", header, report.noise.sources, _noise_row)
 
 
-def _incident_table(incidents: list[ReportedIncident]) -> ReportTable:
-    rows: list[tuple[str, ...]] = []
-    for incident in incidents:
-        duration = short_duration(incident.duration_seconds) + ("" if incident.ended_at else ", open")
-        rows.append((date_of(incident.opened_at), duration, incident.title, _jobs_of(incident), incident.cause or "-"))
-    return ReportTable("Incidents", ("Opened", "Duration", "Incident", "Jobs", "Cause"), rows)
+def _incident_row(incident: ReportedIncident) -> tuple[str, ...]:
+    duration = short_duration(incident.duration_seconds) + ("" if incident.ended_at else ", open")
+    return date_of(incident.opened_at), duration, incident.title, _jobs_of(incident), incident.cause or "-"
 
 
-def _budget_table(budgets: list[Budget]) -> ReportTable:
-    header = ("Job", "Target", "Result", "Budget left", "Availability", "Down", "Unknown")
-    return ReportTable(f"Targets for {budgets[0].month}", header, [_budget_row(budget) for budget in budgets])
+def _time_cells(entry: Team | JobAvailability | Budget) -> tuple[str, ...]:
+    return exact_percent(entry.availability), short_duration(entry.down_seconds), short_duration(entry.unknown_seconds)
+
+
+def _team_row(team: Team) -> tuple[str, ...]:
+    return team.team or "-", str(team.jobs), *_time_cells(team)
+
+
+def _job_row(job: JobAvailability) -> tuple[str, ...]:
+    return f"{job.namespace}/{job.job}", job.team or "-", *_time_cells(job), str(job.outages), job.state.value
+
+
+def _failed_runs_row(runs: FailedRuns) -> tuple[str, ...]:
+    return (
+        f"{runs.namespace}/{runs.job}",
+        runs.team or "-",
+        str(runs.count),
+        date_of(runs.last.launched_at),
+        f"{runs.last.result.value}: {runs.last.reason}",
+    )
+
+
+def _alert_row(alert: AlertCount) -> tuple[str, ...]:
+    return alert.alert, str(alert.count), short_duration(alert.firing_seconds)
+
+
+def _change_row(change: Change) -> tuple[str, ...]:
+    return date_of(change.at), change.subject, change.description
 
 
 def _budget_row(budget: Budget) -> tuple[str, ...]:
@@ -148,20 +136,13 @@ def _budget_row(budget: Budget) -> tuple[str, ...]:
         f"{budget.target_percent:.10g}%",
         budget.verdict.value,
         f"{_minutes_left(budget)} min",
-        exact_percent(budget.availability),
-        short_duration(budget.down_seconds),
-        short_duration(budget.unknown_seconds),
+        *_time_cells(budget),
     )
 
 
 def _minutes_left(budget: Budget) -> str:
     """Round down, so that an overspent budget is always negative."""
     return f"{math.floor(round(budget.left_seconds / 6, 6)) / 10:.1f}"
-
-
-def _noise_table(sources: list[NoiseSource]) -> ReportTable:
-    header = ("Source", "Messages", "Alerts", "How they ended", "Advice")
-    return ReportTable("Noise", header, [_noise_row(source) for source in sources])
 
 
 def _noise_row(source: NoiseSource) -> tuple[str, ...]:
@@ -185,12 +166,9 @@ def quieting_lines(report: Report) -> list[str]:
     return [printable(line) for line in report.noise.settings.splitlines()] if report.noise else []
 
 
-def _leader_table(changes: list[LeaderChange]) -> ReportTable:
-    rows: list[tuple[str, ...]] = []
-    for change in changes:
-        leaderless = short_duration(change.leaderless_seconds) if change.leaderless_seconds else "-"
-        rows.append((date_of(change.at), change.leader, change.previous, leaderless))
-    return ReportTable("Changes of leader", ("Time", "Leader", "Previous", "Without a leader"), rows)
+def _leader_row(change: LeaderChange) -> tuple[str, ...]:
+    leaderless = short_duration(change.leaderless_seconds) if change.leaderless_seconds else "-"
+    return date_of(change.at), change.leader, change.previous, leaderless
 
 
 def as_text(reports: Reports, width: int | None = None) -> str:
@@ -202,9 +180,9 @@ def as_text(reports: Reports, width: int | None = None) -> str:
 def _region_as_text(report: Report, width: int | None) -> str:
     texts = (*_heading(report), *(f"Note: {each}" for each in report.notes))
     lines = [line for text in texts for line in wrapped(printable(text), width)]
-    for title, header, rows in tables_of(report):
-        cells = [tuple(map(printable, row)) for row in rows]
-        lines += ["", title, *(table_lines(header, cells, width) if rows else ["  None."])]
+    for table in tables_of(report):
+        cells = [tuple(map(printable, row)) for row in table.rows()]
+        lines += ["", table.title, *(table_lines(table.header, cells, width) if cells else ["  None."])]
     if settings := quieting_lines(report):
         lines += ["", *wrapped(PASTE, width), "", *settings]
     return "\n".join(lines) + "\n"
@@ -220,9 +198,10 @@ def _region_as_markdown(report: Report) -> str:
     title, period = _heading(report)
     lines = [f"# {_escaped(title)}", "", period]
     lines += (line for each in report.notes for line in ("", f"> {_escaped(each)}"))
-    for title, header, rows in tables_of(report):
-        table = (f"| {' | '.join(map(_escaped, row))} |" for row in (header, ("---",) * len(header), *rows))
-        lines += ["", f"## {title}", "", *(table if rows else ["None."])]
+    for table in tables_of(report):
+        rows = (table.header, ("---",) * len(table.header), *table.rows())
+        written = (f"| {' | '.join(map(_escaped, row))} |" for row in rows)
+        lines += ["", f"## {table.title}", "", *(written if table.entries else ["None."])]
     if settings := quieting_lines(report):
         lines += ["", PASTE, "", "```yaml", *settings, "```"]
     return "\n".join(lines) + "\n"
