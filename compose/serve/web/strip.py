@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 from typing import NamedTuple
 
 from compose.serve.evidence.month import DAY_SECONDS, DAYS, Month
@@ -50,9 +51,8 @@ def week_strip(period: JobPeriod, since: float, alerts: JobAlerts) -> WeekStrip:
     for number, times in enumerate(period.job.slices):
         start = since + number * bar_seconds
         part = Interval(start, start + bar_seconds)
-        text = f"From {minute(start)}: {words(times)}"
-        is_silenced = bool(_touching(period.down, part)) and not _touching(unplanned, part)
-        if times.down_seconds and is_silenced:
+        text = _tooltip(start, times)
+        if times.down_seconds and _touching(period.down, part) and not _touching(unplanned, part):
             bars.append(Bar("planned", f"{text}, during a silence"))
         elif not times.down_seconds and _touching(period.planned, part):
             bars.append(Bar("planned", f"{text}, with a deployment or drain"))
@@ -68,10 +68,13 @@ def _touching(intervals: Iterable[Interval], other: Interval) -> list[Interval]:
 def days(month: Month, job: JobAvailability) -> list[Bar]:
     """Return a bar for each day. Its text has the day's start, which is not midnight in every time zone."""
     starts = (month.since + day * DAY_SECONDS for day in range(DAYS))
-    return [
-        Bar(_style(times), f"From {minute(start)}: {words(times)}")
-        for start, times in zip(starts, job.slices, strict=True)
-    ]
+    return [Bar(_style(times), _tooltip(start, times)) for start, times in zip(starts, job.slices, strict=True)]
+
+
+@lru_cache(maxsize=1_024)
+def _tooltip(start: float, times: Times) -> str:
+    """Most jobs of a page have the same times in a bar."""
+    return f"From {minute(start)}: {words(times)}"
 
 
 def percent(share: float) -> str:
