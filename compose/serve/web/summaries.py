@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from compose.serve.evidence.recorded import RecordedIncident
+from compose.serve.evidence.tallies import RecordId, record_id
 from compose.serve.incidents.describing import Describer
 from compose.serve.messages.fields import Message, headline, job_name, name_of
 from compose.serve.messages.shared import Mentioned, SharedWriter, lead_of, listed
@@ -36,10 +37,14 @@ class SummaryWriter:
     is_page: Callable[[AlertRecord], bool]
     works_again: Callable[[Sequence[AlertRecord]], bool]
     _restated: dict[RecordKey, AlertRecord] = field(default_factory=dict)
+    _summaries: dict[tuple[RecordId, ...], Summary] = field(default_factory=dict)
 
     def of(self, incident: RecordedIncident) -> Summary:
-        """Return the summary of the records in *incident*."""
-        return self._of_ended(incident) if incident.ended_at else self._of_open(incident)
+        """Return the summary of the records in *incident*. It is written once, for the title, the link and the text."""
+        key = tuple(map(record_id, incident.records))
+        if key not in self._summaries:
+            self._summaries[key] = self._of_ended(incident) if incident.ended_at else self._of_open(incident)
+        return self._summaries[key]
 
     def restated(self, record: AlertRecord) -> AlertRecord:
         """Return an open *record* with its present cause.
