@@ -1,9 +1,13 @@
 """One outage is one row of the page `/`."""
 
+from random import Random
+from unittest.mock import patch
+
 import pytest
 
 from compose.serve.evidence.recorded import IncidentHistory
-from compose.serve.web.rows import rows_of
+from compose.serve.web import rows as folding
+from compose.serve.web.rows import rows_of, rows_since
 from telemetry.alerting.records import AlertRecord, SharedIncident
 
 DOWN, LOOP = "NomadJobDown", "NomadJobCrashLooping"
@@ -79,3 +83,29 @@ def test_each_outage_has_one_row_with_all_its_alerts(tmp_path, records, expected
     rows = rows_of(IncidentHistory(tmp_path / "f").incidents(records))
 
     assert expected == [(row.main.first.alert, len(row.whole.records)) for row in rows]
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_the_recent_rows_are_those_of_the_whole_history(tmp_path, seed):
+    random, records = Random(seed), []
+    for number in range(60):
+        start = random.uniform(1, 10_000)
+        end = start + random.uniform(0, 400) if random.random() < 0.98 else 0
+        shared = incident(f"i{number}", "client c1") if random.random() < 0.3 else None
+        records.append(job(random.choice((DOWN, LOOP)), start, end, random.choice("ab"), shared_incident=shared))
+    incidents = IncidentHistory(tmp_path / "f").incidents(records)
+    everything = rows_of(incidents)
+
+    for since in (record.ended_at for record in records):
+        expected = [row for row in everything if not 0 < row.whole.ended_at < since]
+        assert expected == rows_since(incidents, since)
+
+
+def test_the_recent_rows_fold_no_incident_before_a_quiet_moment(tmp_path):
+    records = [job(DOWN, start, start + 10) for start in range(100, 10_000, 100)]
+    incidents = IncidentHistory(tmp_path / "f").incidents(records)
+
+    with patch.object(folding, "_row_of", wraps=folding._row_of) as fold:
+        rows = rows_since(incidents, 9_800)
+
+    assert (2, 2) == (len(rows), fold.call_count)

@@ -1,7 +1,7 @@
 """The incidents of a region, open and ended, with their evidence and the jobs that were submitted just before."""
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -94,7 +94,8 @@ class RecordedIncident:
     @property
     def ended_at(self) -> float:
         """When the incident ended; 0 while it is open."""
-        return max(each.ended_at for each in self.records) if all(each.ended_at for each in self.records) else 0.0
+        ends = [record.ended_at for record in self.records]
+        return max(ends) if all(ends) else 0.0
 
 
 class IncidentHistory:
@@ -125,7 +126,7 @@ class IncidentHistory:
         and *pools* has the node pool of each client. *exchanges* are the new messages and answers. *quiet_until*
         returns 0 for a record that no silence covers. Raises NotWritten.
         """
-        known = [each for each in self._with(records) if not 0 < each.ended_at < now - KEPT_SECONDS]
+        known = [each for each in _merged(self._records, records) if not 0 < each.ended_at < now - KEPT_SECONDS]
         starts = [*(each.opened_at for each in known), now]
 
         def is_needed(at: float) -> bool:
@@ -164,13 +165,18 @@ class IncidentHistory:
         """Return the past incidents and those of the present *records*, the newest first."""
         found: list[RecordedIncident] = []
         latest: dict[object, RecordedIncident] = {}
-        for each in self._with(records):
+        for each in _merged(self._records, records):
             key = incident_key(each)
             if key not in latest or (not each.shared_incident and 0 < latest[key].ended_at < each.opened_at):
                 latest[key] = RecordedIncident([])
                 found.append(latest[key])
             latest[key].records.append(each)
         return found[::-1]
+
+    def records_of(self, jobs: Collection[Subject], records: Iterable[AlertRecord]) -> list[AlertRecord]:
+        """Return the past records of *jobs*, and theirs among the present *records*. The oldest is first."""
+        stored = [record for record in self._records if record.job in jobs]
+        return _merged(stored, (record for record in records if record.job in jobs))
 
     def before(self, at: float) -> list[Change]:
         """Return the stored submissions just before *at*, the newest first."""
@@ -215,10 +221,15 @@ class IncidentHistory:
         wanted = {opening_of(each) for each in records}
         return [each for each in self._stored.snapshots if not wanted.isdisjoint(each.openings)]
 
-    def _with(self, records: Iterable[AlertRecord]) -> list[AlertRecord]:
-        stored = [*self._stored.ended, *filter(None, [self._stored.unreachable])]
-        known = {record_id(each): each for each in stored}
-        # An ended record keeps the incident in which it was stored. After a restart, only this file knows that.
-        settled = {key for key, each in known.items() if each.ended_at}
-        known |= {record_id(each): each for each in records if not (each.ended_at and record_id(each) in settled)}
-        return [known[key] for key in sorted(known) if known[key].is_known]
+    @property
+    def _records(self) -> list[AlertRecord]:
+        return [*self._stored.ended, *filter(None, [self._stored.unreachable])]
+
+
+def _merged(stored: Iterable[AlertRecord], present: Iterable[AlertRecord]) -> list[AlertRecord]:
+    """Return each record once, the oldest first."""
+    known = {record_id(record): record for record in stored}
+    # An ended record keeps the incident in which it was stored. After a restart, only this file knows that.
+    settled = {key for key, record in known.items() if record.ended_at}
+    known |= {record_id(record): record for record in present if not (record.ended_at and record_id(record) in settled)}
+    return [record for key in sorted(known) if (record := known[key]).is_known]

@@ -70,7 +70,9 @@ class IncidentView:
     @cached_property
     def related(self) -> list[RecordedIncident]:
         """The other incidents of the same outage."""
-        rows = ((row.main, *row.others) for row in (self._view.rows if self.incident else ()))
+        if self.incident is None:
+            return []
+        rows = ((row.main, *row.others) for row in self._view.rows_since(self.incident.ended_at or math.inf))
         row = next((row for row in rows if any(each is self.incident for each in row)), ())
         return [each for each in row if each is not self.incident]
 

@@ -194,8 +194,7 @@ class JobView:
     @cached_property
     def incidents(self) -> list[RecordedIncident]:
         """The incidents that the job was in, each with only the job's records. The newest is first."""
-        own = ([record for record in each.records if record.job == self.job] for each in self._view.incidents)
-        return [RecordedIncident(records) for records in own if records]
+        return self._view.incidents_of(self.job)
 
     def _incident_of(self, outage: Outage) -> RecordedIncident | None:
         """Return the incident that paged for *outage*. A short outage has none."""

@@ -7,7 +7,7 @@ and the alerts that it inhibits.
 import math
 from bisect import bisect_right, insort
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from alert_rules.alerts import BY_NAME as SPECS
@@ -47,6 +47,22 @@ def rows_of(incidents: Iterable[RecordedIncident]) -> list[OutageRow]:
         if key := _cause_of(incident.first):
             insort(index[key], (max(incident.records, key=_end), rows[-1]), key=_start)
     return sorted(rows, key=lambda row: -row.main.first.opened_at)
+
+
+def rows_since(incidents: Sequence[RecordedIncident], since: float) -> list[OutageRow]:
+    """Return the rows of the outages that are open or have ended at *since* or later, the newest first.
+
+    The incidents of a row overlap, so no row reaches back across a moment without an incident.
+    """
+    ends = [incident.ended_at or math.inf for incident in incidents]
+    starts = [incident.first.opened_at for incident in incidents]
+    quiet_at = since
+    for end, start in sorted(zip(ends, starts, strict=True), reverse=True):
+        if end < quiet_at:
+            break
+        quiet_at = min(quiet_at, start)
+    rows = rows_of(incident for incident, end in zip(incidents, ends, strict=True) if end >= quiet_at)
+    return [row for row in rows if (row.whole.ended_at or math.inf) >= since]
 
 
 def _rank(incident: RecordedIncident) -> tuple[bool, int, bool, float]:

@@ -2,7 +2,7 @@
 
 import math
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from urllib.parse import urlencode
@@ -24,7 +24,7 @@ from compose.serve.queries.callers import is_dark
 from compose.serve.queries.history import KeptHistory
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegions
-from compose.serve.web.rows import OutageRow, rows_of
+from compose.serve.web.rows import OutageRow, rows_of, rows_since
 from compose.serve.web.summaries import Summary, SummaryWriter, in_the_past, partial_title, recovering_title
 from compose.serve.web.via import with_via
 from compose.serve.web.visitors import Rights
@@ -63,6 +63,7 @@ class RegionView:
         self.rights = Rights(service, key, token, now)
         history = KeptHistory(url="", cluster=self.cluster, service=service, region=self.region)
         self._gatherer = Gatherer(self.rights.nomad, history, lambda: now, lambda: last_read_of(self.region_state))
+        self._named: dict[Mapping[str, str], list[RecordedIncident]] = {}
 
     @property
     def shows_servers(self) -> bool:
@@ -130,16 +131,24 @@ class RegionView:
     @cached_property
     def incidents(self) -> list[RecordedIncident]:
         """The incidents, each with the records that the visitor may see. The newest is first."""
+        return self._visible(incident.records for incident in self._all)
+
+    def incidents_of(self, job: Subject) -> list[RecordedIncident]:
+        """Return the incidents that *job* was in, each with only the job's records. The newest is first."""
+        return self._visible([record for record in each.records if record.job == job] for each in self._all)
+
+    def _visible(self, incidents: Iterable[list[AlertRecord]]) -> list[RecordedIncident]:
         is_on = self.region_state.alert_store.thresholds.is_enabled
         shown = (
-            [one for one in each.records if is_on(BY_NAME[one.alert]) and self.rights.reads(one)] for each in self._all
+            [record for record in records if is_on(record.definition) and self.rights.reads(record)]
+            for records in incidents
         )
         return [RecordedIncident(records) for records in shown if records]
 
     def pages_of(self, jobs: Collection[Subject]) -> list[AlertRecord]:
         """Return the records about outages of *jobs*, which the visitor may read. It does not ask Nomad."""
-        records = (record for incident in self._all for record in incident.records)
-        return [record for record in records if record.job in jobs and record.definition in JOB_OUTAGES]
+        records = self.watched.incident_history.records_of(jobs, self.watched.delivery.feed.records())
+        return [record for record in records if record.definition in JOB_OUTAGES]
 
     @property
     def hides_open_alerts(self) -> bool:
@@ -149,14 +158,23 @@ class RegionView:
         return any(is_on(record.definition) and not self.rights.reads(record) for record in records)
 
     @cached_property
-    def rows(self) -> list[OutageRow]:
+    def _rows(self) -> list[OutageRow]:
         """The outages, the newest first."""
         return rows_of(self.incidents)
 
+    def rows_since(self, since: float) -> list[OutageRow]:
+        """Return the outages that are open or have ended at *since* or later, the newest first."""
+        return rows_since(self.incidents, since)
+
     @property
+    def ended_rows(self) -> list[OutageRow]:
+        """The outages that have ended, the newest first."""
+        return [row for row in self._rows if row.main.ended_at]
+
+    @cached_property
     def open_rows(self) -> list[OutageRow]:
         """The outages that have not ended, the most severe first."""
-        found = (row for row in self.rows if not row.main.ended_at)
+        found = (row for row in self._rows if not row.main.ended_at)
         return sorted(found, key=lambda row: _URGENCY.get(self.tone(row.whole), len(_URGENCY)))
 
     def named(self, query: Mapping[str, str]) -> list[RecordedIncident]:
@@ -165,12 +183,22 @@ class RegionView:
         Incident numbers repeat, so only a link with a time means one outage. `at` is when its record opened, and
         `fired` is when its alert began to fire.
         """
+        link = frozendict(query)
+        if link not in self._named:
+            self._named[link] = self._search(query)
+        return self._named[link]
+
+    def _search(self, query: Mapping[str, str]) -> list[RecordedIncident]:
+        def fits(values: Mapping[str, str]) -> bool:
+            return all(query.get(name, value) == value for name, value in values.items())
 
         def is_named(record: AlertRecord) -> bool:
             if record.incident != query.get("incident", ""):
                 return False
-            own = self.labels(record) | {"alert": record.alert, "at": f"{record.opened_at:.0f}"}
-            return bool(record.shared_incident) or all(query.get(name, value) == value for name, value in own.items())
+            if record.shared_incident:
+                return True
+            # The alert and the time rule out most records, and cost far less than the labels.
+            return fits({"alert": record.alert, "at": f"{record.opened_at:.0f}"}) and fits(self.labels(record))
 
         found = [each for each in self.incidents if any(map(is_named, each.records))]
         if not (fired := query.get("fired", "")).isdecimal():

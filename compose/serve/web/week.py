@@ -55,7 +55,7 @@ class WeekView:
         self.down = down_jobs(report)
         drawn = [(job.namespace, job.job) for job in self.down[:STRIPS_MAX]]
         self.strips = list(strips_of(view, drawn, report.until).values())
-        self.rows = [row for row in view.rows if (row.whole.ended_at or OPEN) >= report.since]
+        self.rows = view.rows_since(report.since)
         self.sentences = sentences_of(report, sees_everything=view.rights.is_management())
         self.report = report
 
