@@ -21,7 +21,7 @@ from tests.bench.figures import figure, progress, sized
 from tests.bench.large_cluster import DOWN, NUMBERS, serve
 from tests.bench.workload_bench import SCRAPE_SECONDS, WAIT_SECONDS_MAX, scrape, serving
 from tests.harness.monitoring import run_alertmanager
-from tests.harness.ports import free_ports
+from tests.harness.ports import free_port
 from tests.harness.waiting import wait_until
 from tests.integration.notification_fakes import fakes
 from tests.tools import find_or_explain
@@ -32,8 +32,10 @@ JOBS, DOWN_JOBS, SECONDS = sized(20_000, 8), sized(2_500, 3), sized(600.0, 1.0)
 SETTINGS = """\
 cluster: bench
 servers: [{{name: s1, address: "{nomad}"}}]
+prometheus: 127.0.0.1:{prometheus_port}
 jobs: [{{down_after: {down_after}s}}]
 """
+"""Nothing listens on the port of Prometheus. One at the default address would get requests, and change the figures."""
 WITH_ALERTMANAGER = """\
 alertmanager: 127.0.0.1:{port}
 serve: {{address: "127.0.0.1:4650"}}
@@ -61,10 +63,10 @@ class Watcher(NamedTuple):
 def start(stack, way, commit, nomad, receiver):
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
     path, file = f"/{folder.name}", folder / "outrider.yaml"
-    text = SETTINGS.format(nomad=nomad, down_after=sized(30, 1))
+    text = SETTINGS.format(nomad=nomad, prometheus_port=free_port(), down_after=sized(30, 1))
     options = ("--notify", receiver.url(path).replace("http://", "json://"))
     if way == "alertmanager":
-        [port], options = free_ports(1), ()
+        port, options = free_port(), ()
         text += WITH_ALERTMANAGER.format(port=port, url=receiver.url(path))
         generate.build(parse_settings(text), folder / "out")
         program = find_or_explain("alertmanager")[0][-1]
