@@ -48,11 +48,7 @@ _OF_TASKS = f"{_NAMESPACE}, {_ID_OR_NAME}"
 """Selects the job and its runs in client metrics, which are labelled with the job's name instead of its ID."""
 _ROUGHLY = 'cluster="$cluster", exported_job=~`${job:regex}.*`'
 _ROUGHLY_TASKS = f'cluster="$cluster", {_ID_OR_NAME}'
-_ANY_JOB = 'cluster="$cluster", namespace="$namespace"'
-"""Shorter matchers that select too much. They suit an operand that is joined on all labels to an exact one.
-
-`_ANY_JOB` reads too many series for a graph.
-"""
+"""Shorter matchers that select too much. They suit an operand that is joined on all labels to one that has the rest."""
 
 _TASK = ("alloc_id", "task", "instance")
 
@@ -142,6 +138,8 @@ _STATUS = (
 
 A client exports a counter for a minute after its event, and a task's resources for a minute after the task stops.
 """
+_MEMORY_SHARE = f"{task_memory(_ROUGHLY_TASKS)} / nomad_client_allocs_memory_allocated{{{_NAMESPACE}}}"
+"""The divisor reads the whole namespace, because one more matcher for the job would make the query too long."""
 _STATUS_WORDS = ((2, "failed", Color.BAD), (1, "started", Color.TEXT), (0, "complete", Color.PLAIN))
 _CLIENT_DOWN = f"0 * {_HAS_RUN} + 1 and on (instance) outrider:client_silent{{{WHERE}}}"
 
@@ -389,7 +387,7 @@ _ALLOCATIONS = Row(
                     words=(DASH,),
                 ),
                 Series(
-                    _cells(or_dash(f"{task_memory(_ANY_JOB)} / {_of_tasks('memory_allocated')}", _HAS_RUN)),
+                    _cells(or_dash(_MEMORY_SHARE, _HAS_RUN)),
                     "memory",
                     unit=Unit.RATIO,
                     steps=MEMORY_STEPS,
