@@ -33,6 +33,7 @@ SEED = int(os.environ.get("SEED") or 1)
 RELEASE = sized(AGAINST or LAST_RELEASE, "")
 NOMAD = "`nomad job status`"
 MERGE = "--merge-prometheus prometheus.yml --merge-alertmanager alertmanager.yml"
+GRAFANA = "--grafana {grafana} --token-file grafana.token --datasource Nomad"
 
 
 class Feature(NamedTuple):
@@ -62,6 +63,11 @@ COMMANDS = (
     Feature("`check`", "check", "checked"),
     Feature("`build`", "build -f listed.yaml -o listed", "next:"),
     Feature("`build` with a merge", f"build -f listed.yaml -o merge {MERGE}", "merge/merged"),
+    Feature("`configure`", "configure -f {new}", "outrider build"),
+    Feature("`deploy --dry-run`", "deploy -f {new} --dry-run --webhook {nomad}", "This is a dry run"),
+    Feature("`discovery write`", "discovery write -f discovered.yaml -o {new} --once", "wrote"),
+    Feature("`dashboards build`", "dashboards build -o {new}", "new/dashboards"),
+    Feature("`dashboards import`", f"dashboards import {GRAFANA}", "0 changed"),
 )
 REQUESTS = (
     Feature("`/`", "/", DOWN_JOB),
@@ -84,8 +90,8 @@ def command_rows(ours: Installation, theirs: Installation | None) -> Iterator[tu
         if baseline == NOMAD:
             other = partial(costs.of_command, status, ours.folder, ours.environment, "Allocations")
         else:
-            other = theirs and partial(theirs.command_cost, given.split(), expected)
-        yield name, row_of(partial(ours.command_cost, given.split(), expected), baseline, other)
+            other = theirs and partial(theirs.command_cost, given, expected)
+        yield name, row_of(partial(ours.command_cost, given, expected), baseline, other)
 
 
 def request_rows(ours: Installation, theirs: Installation | None) -> Iterator[tuple[str, Row]]:
@@ -120,7 +126,7 @@ def rows_of(jobs: int, folder: Path) -> dict[str, Row]:
         ours, theirs = sides[0], sides[1] if RELEASE else None
         rows = dict(command_rows(ours, theirs)) | dict(request_rows(ours, theirs))
         for side in sides:
-            side.command_cost(["build"], "next:")
+            side.command_cost("build", "next:")
     built = {side.commit: side.folder / "generated" for side in sides}
     return rows | monitoring_rows(built, jobs // JOBS_OF_A_SCRAPED_CLIENT)
 

@@ -6,8 +6,9 @@ import signal
 import sqlite3
 import subprocess
 import sys
+import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
@@ -20,6 +21,7 @@ from tests.bench.features.costs import Cost
 from tests.bench.figures import sized
 from tests.bench.history import CLUSTER, REGION
 from tests.bench.large_cluster import JOBS_OF_A_NODE
+from tests.compose.fake_grafana import TOKEN, fake_grafana
 from tests.harness.monitoring import run_alertmanager
 from tests.harness.ports import free_port
 from tests.harness.waiting import wait_until
@@ -43,6 +45,7 @@ class Installation:
         self.program = code_of(commit, folder / "code") if commit else default_agent_command()
         self.environment = {"PATH": os.environ["PATH"], "NOMAD_ADDR": f"http://{nomad}"}
         self._nomad, self._address = nomad, f"127.0.0.1:{free_port()}"
+        self._grafana = ""
         self._log = folder / "serve.log"
         self._process: subprocess.Popen | None = None
 
@@ -59,7 +62,7 @@ class Installation:
                 past.write_incidents(files.incidents_file, self.jobs, seed)
 
     def _write_settings(self, alertmanager_port: int) -> None:
-        """`listed.yaml` also lists the clients, and is only for `build`. The mock stands in for Prometheus."""
+        """`listed.yaml` is only for `build`, and `discovered.yaml` for `discovery`. The mock stands in for Prometheus."""
         settings = {
             "cluster": CLUSTER,
             "servers": [{"name": "s1", "address": self._nomad}],
@@ -74,6 +77,7 @@ class Installation:
         files = {
             "outrider.yaml": settings,
             "listed.yaml": settings | {"clients": clients},
+            "discovered.yaml": settings | {"discovery": "file"},
             "prometheus.yml": {"global": {"scrape_interval": "5s", "evaluation_interval": "5s"}},
         }
         for name, content in files.items():
@@ -82,11 +86,16 @@ class Installation:
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Start Alertmanager and `serve`."""
+        """Start Alertmanager, a mock of Grafana, and `serve`."""
+        (self.folder / "grafana.token").write_text(TOKEN)
         config = self.folder / "alertmanager.yml"
         config.write_text("route:\n  receiver: nobody\nreceivers:\n  - name: nobody\n")
         command = [*self.program, "serve", "--state-dir", str(self.folder)]
-        with run_alertmanager(find("alertmanager")[-1].path, config, self.folder / "alertmanager") as alertmanager:
+        with (
+            run_alertmanager(find("alertmanager")[-1].path, config, self.folder / "alertmanager") as alertmanager,
+            fake_grafana() as grafana,
+        ):
+            self._grafana = grafana.url
             self._write_settings(alertmanager.port)
             with self._log.open("w") as log:
                 self._process = subprocess.Popen(command, cwd=self.folder, env=self.environment, stderr=log)
@@ -112,8 +121,13 @@ class Installation:
 
         wait_until(has_it, WAIT_SECONDS, f"{path} has {expected!r}")
 
-    def command_cost(self, words: Sequence[str], expected: str) -> Cost:
-        """The cost of `outrider WORDS`, without that of `serve`."""
+    def command_cost(self, line: str, expected: str) -> Cost:
+        """The cost of `outrider LINE`, without that of `serve`.
+
+        In *line*, `{nomad}` and `{grafana}` are the URLs of the mocks, and `{new}` is a path that does not exist yet.
+        """
+        new = Path(tempfile.mkdtemp(dir=self.folder), "new")
+        words = line.format(nomad=f"http://{self._nomad}", grafana=self._grafana, new=new).split()
         return costs.of_command([*self.program, *words], self.folder, self.environment, expected)
 
     def request_cost(self, path: str, expected: str) -> Cost:

@@ -49,6 +49,9 @@ class Region(LargeNomad):
             "/v1/metrics": (200, {}, (GOLDEN.parent / "leader.prom").read_bytes()),
             "/v1/client/stats": _json({}),
             "/v1/vars": _json([]),
+            "/v1/namespace/default": _json({"Name": "default"}),
+            "/v1/jobs/parse": _json(_recorded("job-web") | {"ID": "outrider"}),
+            "/v1/job/outrider/plan": _json({"Diff": {"Type": "Added"}, "FailedTGAllocs": None, "JobModifyIndex": 0}),
         }
 
     def _self(self):
