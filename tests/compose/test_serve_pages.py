@@ -425,7 +425,7 @@ def test_the_page_of_a_job_with_a_target_has_its_budget(serve, monkeypatch):
     budget = Budget(
         namespace="default", job="bad", month="", target_percent=99.9, verdict=Verdict.MISSED, availability=0.9, **times
     )
-    monkeypatch.setattr(pages.watched.history, "budgets", lambda *_: [budget])
+    monkeypatch.setattr(pages.watched.history, "monthly_budgets", lambda _, months: dict.fromkeys(months, budget))
 
     assert "1m 0s over" in pages.get("job?namespace=default&job=bad", "default")
     assert "budget" not in without_tags(pages.get("job?namespace=default&job=bad", "other").partition("<main")[2])
