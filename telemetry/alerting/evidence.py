@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from telemetry.alerting.causes import Cause, JobKey
+from telemetry.alerting.results import Finding
 from telemetry.nomad.capacity import PlacementSurvey
 from telemetry.nomad.host_stats import HostStats
 from telemetry.nomad.probe_failures import ProbeFailure
@@ -118,6 +119,8 @@ class ClusterEvidence:
     """The eligible clients, except lost ones that have been replaced. None until the node list has been read."""
     missing: Collection[str] = ()
     """The lost clients that an alert about clients can report."""
+    many_lost: Finding | None = None
+    """What NomadManyClientsDown says about the clients that are lost now."""
     unreachable: Mapping[str, float] = field(default_factory=dict)
     """The clients that Nomad lists as ready but that nobody reaches after an election, each with the time of its loss."""
     gone: Mapping[str, float] = field(default_factory=dict)

@@ -147,7 +147,9 @@ class ClientEvaluator:
         known, gone = self._servers.known, self._servers.quorum.gone
         servers = {known[name].member.rpartition(".")[0] for name in gone & known.keys()}
         alone = [each for each in self.missing if (each.zone,) not in covered and each.name not in servers]
-        self._alert_store.evaluate({alerts.MANY_CLIENTS_DOWN: self._many(alone, now)}, now)
+        many = self._many(alone, now)
+        self.evidence.many_lost = next((result for result in many if isinstance(result, Finding)), None)
+        self._alert_store.evaluate({alerts.MANY_CLIENTS_DOWN: many}, now)
         self._alert_store.evaluate({alerts.CLIENT_DOWN: [*self._back(nodes), *self._single(alone, now)]}, now)
         ends = shared_ids.ends(self._alert_store.open(alerts.CLIENT_ID_SHARED), nodes.clients)
         self._alert_store.evaluate({alerts.CLIENT_ID_SHARED: [*ends, *self._shared_ids]}, now)

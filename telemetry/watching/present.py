@@ -49,6 +49,7 @@ class Present:
         self._alerts = region_state.alert_store.survey(now)
         self._store = region_state.alert_store
         self._workload = region_state.workload
+        self._many_lost = region_state.evidence.many_lost
         self._visibility = region_state.visibility
         self._sees_jobs = sees_jobs(region_state, now)
         self._doubted = doubted
@@ -187,9 +188,11 @@ class Present:
         return began_at if group is None or record.is_flapping else max(began_at, group.steady_until)
 
     def restated(self, record: AlertRecord) -> AlertRecord:
-        """Return a job's record with its present cause and advice. It has no `shared_incident` if that cause is over."""
+        """Return *record* with its present cause and advice. It has no `shared_incident` if that cause is over."""
         if record.ended_at and self.health(record) is not BAD:
             return record
+        if record.definition is MANY_CLIENTS_DOWN:
+            return self._with_lost_clients(record)
         names_cause = record.details is not None and bool(record.details.unmarked)
         is_page = record.alert == JOB_DOWN.name
         if not record.job or not (names_cause or (is_page and record.shared_incident)):
@@ -203,6 +206,11 @@ class Present:
         shared = record.shared_incident
         has_same_cause = shared is not None and shared.key in {record.alert, finding.cause and finding.cause.key}
         return replace(restated(record, finding), shared_incident=shared if has_same_cause else None)
+
+    def _with_lost_clients(self, record: AlertRecord) -> AlertRecord:
+        """Name the clients that are lost now. While they are the same, keep what the probes have found at first."""
+        present = restated(record, self._many_lost) if self._many_lost else record
+        return record if present.cause == record.cause else present
 
     def _present_finding(self, record: AlertRecord) -> Finding | None:
         if self._workload is None:

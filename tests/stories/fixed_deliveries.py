@@ -178,4 +178,12 @@ STORIES = {
         routes=Routes.OWN_FOR_TEAM,
         seed=80402,
     ),
+    "repeated_page_about_many_clients_names_one_that_is_back": story(
+        Event(30, Kind.CLIENTS_DIE, "client-2", 250.3),
+        Event(205.8, Kind.CLIENTS_DIE, " ".join(f"spot-{number}" for number in range(1, 13)), 206.8),
+        Event(329.4, Kind.DISK_FULL, "first", 44.4),
+        Event(339.8, Kind.SERVE_STOPS, "first", 39.9),
+        setup=Setup.NOTIFY,
+        seed=200130,
+    ),
 }

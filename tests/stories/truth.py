@@ -151,11 +151,13 @@ def _of_client(record, troubles, name):
     away = Spans(
         (start, troubles.blind.after(end, MARKED_SECONDS)) for start, end in record.when(Fact.CLIENT_AWAY, name)
     )
+    # docs/on-call/ends.md: the end of this warning waits for the page about many clients, which inhibits it.
+    inhibited = record.when(Fact.DOZEN_MARKED)
     return SubjectTruth(
         subject=Subject(CLIENT, name),
         terms=Terms(within=PROBED_SECONDS),
         possible=terms.outages(away),
-        obstacles=troubles.of_jobs(),
+        obstacles=_with(troubles.of_jobs(), silenced=inhibited),
     )
 
 

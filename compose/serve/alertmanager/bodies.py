@@ -24,7 +24,7 @@ from compose.serve.incidents.incident import Incident, Member, Post
 from compose.serve.messages.fields import DOWN_AGAIN, Message, began_at, end_of, minute, name_of
 from compose.serve.messages.shared import Mentioned
 from compose.serve.messages.writer import AFFECTED_JOBS
-from telemetry.alerting.alerts import RETENTION_SECONDS
+from telemetry.alerting.alerts import MANY_CLIENTS_DOWN, RETENTION_SECONDS
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import NAMES_MAX, AlertRecord, Ending
 from telemetry.alerting.thresholds import Thresholds
@@ -189,7 +189,8 @@ class AlertWriter:
         messages = describer.messages
         record = outgoing.member.record
         details = incident.shared.details if incident.shared else None
-        if (record.details and record.details.unmarked) or (details and details.kind):
+        names_cause = (record.details and record.details.unmarked) or (details and details.kind)
+        if names_cause or record.definition is MANY_CLIENTS_DOWN:
             record = describer.restated(record)  # It names a cause, which may be over.
         message = self._message(outgoing, record)
         is_private = self.thresholds.is_private(record.definition, record.owner)
