@@ -137,7 +137,8 @@ def run(provider: str, jobs: int, commit: str = "") -> dict[tuple[str, str], flo
         nomad, consul = addresses.get(timeout=60)
         file = folder / "outrider.yaml"
         lines = ["cluster: bench", f'servers: [{{name: s1, address: "{nomad}"}}]']
-        lines.append("delivery: direct")  # Otherwise 0.7.0 relays its alerts, and exports them under another name.
+        # Without these two, 0.7.0 relays its alerts, and exports them under another name.
+        lines += ["delivery: direct", f'serve: {{address: "127.0.0.1:{free_port()}"}}']
         # Nothing listens on these ports. A Prometheus at the default address would get requests, and change the figures.
         lines += [f"{watcher}: 127.0.0.1:{free_port()}" for watcher in ("alertmanager", "prometheus")]
         lines += sized([], ["jobs: [{down_after: 1s}]"])
