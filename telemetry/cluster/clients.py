@@ -129,7 +129,7 @@ class ClientEvaluator:
         if nodes is None:
             self._alert_store.evaluate(dict.fromkeys(_ALERTS), now)
             return
-        if self.term not in {0, self._servers.term}:
+        if self.term != self._servers.term:  # A start without state may follow an election too.
             self.doubted |= dict.fromkeys(nodes.ready[:DOUBTED_MAX], now)
         self.term = self._servers.term
         if nodes is not self._nodes or self._occupied != self.evidence.occupied:

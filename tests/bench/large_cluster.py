@@ -166,6 +166,10 @@ class LargeNomad(FakeNomad):
                 return 200, {}, json.dumps({"Versions": [self.jobs[unquote(job)]]}).encode()
             case ["job", _, "evaluations"] | ["job", "-", "allocations"]:
                 return 200, {}, b"[]"
+            case ["client", "stats"]:
+                return 200, {}, b"{}"
+            case ["node", _]:
+                return 200, {}, json.dumps({"HTTPAddr": self.target.address}).encode()
             case ["acl", *_]:
                 return 400, {}, b"ACL support disabled"
             case _:

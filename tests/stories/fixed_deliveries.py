@@ -186,4 +186,18 @@ STORIES = {
         setup=Setup.NOTIFY,
         seed=200130,
     ),
+    "end_after_a_crash_and_a_forgotten_silence_waits_for_two_turns": story(
+        Event(162.7, Kind.CHECKS_FAIL, "db", 184.4),
+        Event(231, Kind.SILENCE_JOB, "db", 314.4),
+        Event(272.1, Kind.ALERTMANAGER_CRASHES, "", 92.5),
+        Event(307.7, Kind.SERVE_STOPS, "first", 56.7),
+        routes=Routes.OWN_FOR_TEAM,
+        seed=200158,
+    ),
+    "start_without_state_misses_the_client_that_died_before_an_election": story(
+        Event(313.7, Kind.CLIENTS_DIE, "edge-1", 253.5),
+        Event(314.5, Kind.LEADER_DIES, "", 63.1),
+        Event(348.7, Kind.STATE_LOST, "first", 10.5),
+        seed=200221,
+    ),
 }

@@ -167,6 +167,10 @@ class Holdings:
                 self._sent[fingerprint] = Sent(now, is_firing=True, content=each.content)
                 self._seen.add(fingerprint)
                 self._listed.add(fingerprint)
+                if each.is_late and not self.is_held(post):
+                    post.muted_since = (
+                        0.0  # A late page is posted only without a mute, so no earlier one can swallow it.
+                    )
                 self._note_held(post, now)
                 post.is_late |= each.is_late
             elif earlier is None or earlier.is_firing or earlier.is_swallowed:

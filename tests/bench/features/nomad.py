@@ -48,7 +48,6 @@ class Region(LargeNomad):
             "/v1/operator/autopilot/health": _json(health | {"Servers": healths, "Voters": [server["ID"]]}),
             "/v1/operator/autopilot/configuration": _json(_recorded("operator-autopilot-configuration")),
             "/v1/metrics": (200, {}, (GOLDEN.parent / "leader.prom").read_bytes()),
-            "/v1/client/stats": _json({}),
             "/v1/vars": _json([]),
             "/v1/namespace/default": _json({"Name": "default"}),
             "/v1/jobs/parse": _json(_recorded("job-web") | {"ID": "outrider"}),
