@@ -8,6 +8,8 @@ SECONDS := 300
 DRIVERS := docker exec
 AGENTS := nomad outrider
 CONTAINER_TESTS := tests/compose/test_compose_up.py tests/drill/test_containers.py
+# The receivers of `deploy` need a newer Alertmanager than Debian 12 has.
+NEWER_TOOLS := OUTRIDER_PROMETHEUS_DIR=$$PWD/.outrider/stacks/usr/bin
 DRILL := $(BIN)/python -m tests.drill
 
 .PHONY: $(shell awk -F : '/^[a-z-]+:/ {print $$1}' tests/proofs.mk)
@@ -55,7 +57,7 @@ stories-planted: $(TESTS) ## The stories find each planted fault within two minu
 	@$(BIN)/python -m tests.stories.run --seed $(SEED) --minutes $(MINUTES) --planted $(ONLY)
 
 alertmanager-model: $(TESTS) tools newer-tools ## Seeded scripts on the model of Alertmanager and on the real 0.25 and 0.33: both send the same. SEED=7 SEEDS=300
-	@OUTRIDER_PROMETHEUS_DIR=$$PWD/.outrider/stacks/usr/bin OUTRIDER_FIRST_SEED=$(SEED) OUTRIDER_MODEL_SEEDS=$(SEEDS) \
+	@$(NEWER_TOOLS) OUTRIDER_FIRST_SEED=$(SEED) OUTRIDER_MODEL_SEEDS=$(SEEDS) \
 		$(BIN)/pytest -rs tests/harness/alertmanager_comparison -k "not planted" $(ARGS)
 
 month: DAYS := 30
@@ -148,10 +150,10 @@ install-deploy: $(TESTS) tools $(if $(filter docker,$(DRIVERS)),needs-docker) ne
 	@program=$$(compose/fetch-nomad $(VERSION)) && for driver in $(DRIVERS); do for agent in $(AGENTS); do \
 		$(BIN)/python -m tests.install.deployed --driver $$driver $$([ $$agent = outrider ] || echo --nomad "$$program") $(ARGS) || exit 1; done; done
 
-year: $(TESTS) tools needs-root ## Changes, rotations, drains and an upgrade, while jobs break and must page. ONLY=deploy SEED=7 ARGS="--driver exec"
+year: $(TESTS) tools newer-tools needs-root ## Changes, rotations, drains and an upgrade, while jobs break and must page. ONLY=deploy SEED=7 ARGS="--driver exec"
 	@program=$$(compose/fetch-nomad $(VERSION)) && for kind in $(or $(ONLY),deploy existing); do \
 		unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' year \
-		$(BIN)/python -m tests.install.year "$$program" $$kind --seed $(SEED) $(ARGS) || exit 1; done
+		env $(NEWER_TOOLS) $(BIN)/python -m tests.install.year "$$program" $$kind --seed $(SEED) $(ARGS) || exit 1; done
 
 install-upgrade: $(TESTS) tools needs-root nomad-version ## The changelog's upgrade steps neither resolve nor repeat an open page or warning, and name a page that moves.
 	@program=$$(compose/fetch-nomad $(VERSION)) && unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' upgrade \
@@ -162,9 +164,9 @@ install-upgrade-ways: $(TESTS) tools needs-root nomad-version ## The upgrade wit
 		unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' upgrade \
 		$(BIN)/python -m tests.install.upgraded_ways "$$program" $$way || exit 1; done
 
-install-exposure: $(TESTS) tools needs-root nomad-version ## After each of the four installations, no port is open beyond its address, and no other user reads a secret. ONLY=merge
+install-exposure: $(TESTS) tools newer-tools needs-root nomad-version ## After each of the four installations, no port is open beyond its address, and no other user reads a secret. ONLY=merge
 	@program=$$(compose/fetch-nomad $(VERSION)) && unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' exposure \
-		$(BIN)/python -m tests.install.exposure "$$program" $(ONLY)
+		env $(NEWER_TOOLS) $(BIN)/python -m tests.install.exposure "$$program" $(ONLY)
 
 compose-up: $(TESTS) needs-docker ## `docker compose up`: `down` is silent, a lost quorum pages and resolves, and docs/start/try.md works.
 	@$(BIN)/pytest -rs -m proof tests/compose/test_compose_up.py $(ARGS)
