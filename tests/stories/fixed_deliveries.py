@@ -200,4 +200,11 @@ STORIES = {
         Event(348.7, Kind.STATE_LOST, "first", 10.5),
         seed=200221,
     ),
+    "lost_state_forgets_an_end_that_waits_for_a_slow_group": story(
+        Event(311.8, Kind.CLIENTS_CUT, "store-1", 202.3),
+        Event(552.4, Kind.STATE_LOST, "first", 2.2),
+        Event(633.8, Kind.ALERTMANAGER_STOPS, "", 75.6),
+        routes=Routes.OWN,
+        seed=200305,
+    ),
 }

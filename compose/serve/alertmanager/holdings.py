@@ -20,6 +20,8 @@ REPLICA_SECONDS = 2.0
 Each replica takes its alerts at its turn, and then waits for those before it. If one of them sends the end meanwhile,
 the replica pages again, and sends a second end at its next turn. In the opposite order, the end is sent once.
 """
+SLOW_SECONDS = 60.0
+"""With a longer `group_interval`, an end waits in Alertmanager's memory for so long that it needs a note until its turn."""
 KEPT_SECONDS = 900.0
 """A receiver may be failing, so a restarted Alertmanager gets the end of a whole group again for this long."""
 _FORGOTTEN = ""
@@ -137,11 +139,11 @@ class Holdings:
         return [post for post in heard if self.is_held(post) and now >= self.notified_at(post)]
 
     def owed_ends(self) -> list[Post]:
-        """Return the ended alerts that the Alertmanager no longer lists, although it still needs their end."""
+        """Return the ended alerts that the Alertmanager no longer lists, although their end is not on its way."""
         decided = (post for incident, post in self._posting.posts.values() if self._posting.decides(incident))
         ended = (post for post in decided if not (post.is_firing or post.is_unheard or self.is_listed(post)))
         needed = (post for post in ended if self.url in post.holders and self.url not in post.end_notified_by)
-        return [post for post in needed if not self.sent_end(post)]
+        return [post for post in needed if not self.sent_end(post) or self._has_slow_group(post)]
 
     def unchecked_receipts(self) -> set[str]:
         """Return the receipts that an earlier process of the Alertmanager has issued for alerts that have ended."""
@@ -183,6 +185,9 @@ class Holdings:
 
     def _posts(self) -> Iterable[Post]:
         return (post for _, post in self._posting.posts.values())
+
+    def _has_slow_group(self, post: Post) -> bool:
+        return any(group.interval_seconds > SLOW_SECONDS for group in self.groups_of(post))
 
     def _note_held(self, post: Post, now: float) -> None:
         """A new group notifies after its wait. A muted one that Alertmanager has already does so at its next turn."""

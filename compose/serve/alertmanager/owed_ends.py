@@ -1,8 +1,8 @@
 """Keeps a note in Alertmanager of each end that it still needs. Pure.
 
-Alertmanager lists only firing alerts. Once a mute has swallowed an end, a `serve` that loses its state would find no
-trace of the open page. So each alert is listed until its end is on its way: as itself, or as a note. A note has the name
-of the inhibitors, so their route sends it to nobody. It inhibits nothing.
+Alertmanager lists only firing alerts. While an end is muted or waits for a slow group, a `serve` that loses its state
+would find no trace of the open page. So each alert is listed until its end is on its way: as itself, or as a note.
+A note has the name of the inhibitors, so their route sends it to nobody. It inhibits nothing.
 """
 
 import hashlib
@@ -25,7 +25,7 @@ RENEW_SECONDS = 3_600.0
 """A note is valid for a day, like an alert, and a silence can last longer."""
 _LABELS = {"alertname": INHIBITOR, "severity": Severity.NONE.value}
 _CONTENT = "__outrider_end__"
-_SUMMARY = "`outrider serve` notes here that it must post the end of a muted alert again. This notifies nobody."
+_SUMMARY = "`outrider serve` notes here that it may have to post the end of an alert again. This notifies nobody."
 
 
 class _NotedEnd(msgspec.Struct, frozen=True):
