@@ -1,9 +1,11 @@
 """Confirms with a client's own measurements that the tasks of an allocation keep running. Pure.
 
 On an overloaded cluster, task updates reach the servers late, and they list a task in a crash loop as running. The client
-measures only the tasks that run, at the same interval as its host. Source: Nomad 1.11.3.
+measures only the tasks that run. Its host shows the interval, but is also measured for each new allocation, so only the
+longest gap counts. Source: Nomad 1.11.3.
 """
 
+import math
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -20,7 +22,7 @@ WATCH_SECONDS = 20.0
 STEP_SECONDS_MAX = 10.0
 """A longer time between two answers counts only as this long."""
 DOUBT_SECONDS = 360.0
-"""After this long without a clear answer, the servers are believed. A driver can stop measuring a task that runs."""
+"""After this long without a task that has ended, the servers are believed. A driver can stop measuring a task that runs."""
 LATE_SECONDS = 2.0
 """A task's measurement can be this much later than its interval. Docker needs a second or two for one."""
 
@@ -62,6 +64,26 @@ class AllocationStats(msgspec.Struct, frozen=True):
     Tasks: Mapping[str, Measured] | None = None
 
 
+@dataclass(slots=True)
+class HostRounds:
+    """When a client has measured its host, on its own clock. *asked_at* is in monotonic seconds."""
+
+    asked_at: float = -math.inf
+    last: float = 0.0
+    longest_gap: float = 0.0
+
+    @property
+    def due_since(self) -> float:
+        """A task that runs has been measured after this time; 0 if unknown. The factor covers a host without a quiet time."""
+        return self.last - 2 * self.longest_gap if self.longest_gap else 0.0
+
+    def record(self, measured_at: float, now: float) -> None:
+        """Take the time of the host's latest measurement. After a pause between two answers, rounds may be missing."""
+        if self.last and now - self.asked_at <= STEP_SECONDS_MAX:
+            self.longest_gap = max(self.longest_gap, measured_at - self.last)
+        self.asked_at, self.last = now, measured_at
+
+
 class _Sign(Enum):
     RUNS = auto()
     """Nothing speaks against the servers. That includes a client that measures nothing."""
@@ -74,8 +96,8 @@ class TaskWatch:
     """The watch over one allocation since its last reported failure. Its times are monotonic seconds."""
 
     asked_at: float
-    cleared_at: float
-    """When the client last gave a clear answer."""
+    doubted_at: float
+    """When the watch began, or a task was last seen to have ended."""
     left_seconds: float = WATCH_SECONDS
     is_running: bool = False
     is_measured: bool = False
@@ -83,29 +105,29 @@ class TaskWatch:
     @property
     def is_confirmed(self) -> bool:
         """Whether the allocation may end a page."""
-        return (self.is_running and self.left_seconds <= 0) or self.asked_at - self.cleared_at >= DOUBT_SECONDS
+        return (self.is_running and self.left_seconds <= 0) or self.asked_at - self.doubted_at >= DOUBT_SECONDS
 
     def record(
-        self, allocation: RecoveringAllocation, stats: AllocationStats | None, round_before: float, now: float
+        self, allocation: RecoveringAllocation, stats: AllocationStats | None, due_since: float, now: float
     ) -> None:
-        """Take the client's answer, or None without one. *round_before* is its host's last measurement but one, or 0."""
-        sign = None if stats is None else self._sign(allocation, stats, round_before)
+        """Take the client's answer, or None without one. *due_since* is that of its `HostRounds`."""
+        sign = None if stats is None else self._sign(allocation, stats, due_since)
         if sign is _Sign.RUNS and self.is_running:
             self.left_seconds -= min(now - self.asked_at, STEP_SECONDS_MAX)
         if sign in {_Sign.OVERDUE, _Sign.ENDED}:
             self.left_seconds = RECOVERED_SECONDS
-        if sign in {_Sign.RUNS, _Sign.ENDED}:
-            self.cleared_at = now
+        if sign is _Sign.ENDED:
+            self.doubted_at = now
         self.is_running = sign is _Sign.RUNS
         self.is_measured = self.is_measured or bool(stats and stats.Tasks)
         self.asked_at = now
 
-    def _sign(self, allocation: RecoveringAllocation, stats: AllocationStats, round_before: float) -> _Sign:
+    def _sign(self, allocation: RecoveringAllocation, stats: AllocationStats, due_since: float) -> _Sign:
         tasks = stats.Tasks or {}
         if not tasks:
             return _Sign.OVERDUE if self.is_measured else _Sign.RUNS
         if not stats.Timestamp:
             return _Sign.ENDED
         measured_at = (tasks[name].Timestamp / NANOSECONDS for name in allocation.main_tasks if name in tasks)
-        is_overdue = any(max(at, allocation.started_at) < round_before - LATE_SECONDS for at in measured_at if at)
+        is_overdue = any(max(at, allocation.started_at) < due_since - LATE_SECONDS for at in measured_at if at)
         return _Sign.OVERDUE if is_overdue else _Sign.RUNS

@@ -3,11 +3,10 @@
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from http import HTTPStatus
-from typing import NamedTuple
 from urllib.parse import quote
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed
-from telemetry.jobs.task_watch import AllocationStats, Measured, RecoveringAllocation, TaskWatch
+from telemetry.jobs.task_watch import AllocationStats, HostRounds, Measured, RecoveringAllocation, TaskWatch
 from telemetry.nomad.job_bodies import NANOSECONDS
 from telemetry.nomad.reader import Reader
 from telemetry.scrape.description import Target
@@ -20,16 +19,11 @@ ALLOCATIONS_MAX = 32
 """The most allocations that are watched at once. For the others, the servers are believed."""
 KEPT_SECONDS = 60.0
 """A watch outlasts a planned restart, during which the allocation is not asked about."""
+HOST_KEPT_SECONDS = 3_600.0
+"""How long a client's interval is remembered. It can take a while to show on a busy client."""
 _THREADS = 8
 _UNABLE = frozenset({HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND, HTTPStatus.NOT_IMPLEMENTED})
 """Asking again would not help after these answers."""
-
-
-class _HostRounds(NamedTuple):
-    """The last two times at which a client was seen to measure its host."""
-
-    before: float = 0.0
-    last: float = 0.0
 
 
 class TaskProbe:
@@ -41,7 +35,7 @@ class TaskProbe:
         self._settings = settings
         self._reading = reading
         self._watches: dict[tuple[str, float], TaskWatch] = {}
-        self._hosts: dict[str, _HostRounds] = {}
+        self._hosts: dict[str, HostRounds] = {}
         reading.region_state.evidence.confirmed = ()
 
     def close(self) -> None:
@@ -62,25 +56,26 @@ class TaskProbe:
             region_state.evidence.confirmed = confirmed
         now = self._reading.clock.monotonic()
         self._watches = {key: watch for key, watch in self._watches.items() if now - watch.asked_at < KEPT_SECONDS}
+        self._hosts = {node: host for node, host in self._hosts.items() if now - host.asked_at < HOST_KEPT_SECONDS}
         return ROUND_SECONDS
 
     def _watch(self, server: Target, allocations: list[RecoveringAllocation]) -> None:
         nodes = sorted({allocation.node for allocation in allocations})
         with ThreadPoolExecutor(_THREADS) as pool:
             # The hosts come first, so that a slow answer cannot make a task look overdue.
-            rounds = list(pool.map(partial(self._rounds_of, server), nodes))
+            hosts = list(pool.map(partial(self._host_of, server), nodes))
             answers = list(pool.map(partial(self._stats_of, server), allocations))
-        self._hosts = dict(zip(nodes, rounds, strict=True))
         now = self._reading.clock.monotonic()
+        for node, host in zip(nodes, hosts, strict=True):
+            rounds = self._hosts.setdefault(node, HostRounds())
+            if host is not None:
+                rounds.record(host.Timestamp / NANOSECONDS, now)
         for allocation, stats in zip(allocations, answers, strict=True):
-            watch = self._watches.setdefault(_key(allocation), TaskWatch(asked_at=now, cleared_at=now))
-            watch.record(allocation, stats, self._hosts[allocation.node].before, now)
+            watch = self._watches.setdefault(_key(allocation), TaskWatch(asked_at=now, doubted_at=now))
+            watch.record(allocation, stats, self._hosts[allocation.node].due_since, now)
 
-    def _rounds_of(self, server: Target, node: str) -> _HostRounds:
-        known = self._hosts.get(node, _HostRounds())
-        host = self._ask(server, node, "/v1/client/stats", Measured, {"node_id": node})
-        measured_at = host.Timestamp / NANOSECONDS if host else known.last
-        return known if measured_at == known.last else _HostRounds(before=known.last, last=measured_at)
+    def _host_of(self, server: Target, node: str) -> Measured | None:
+        return self._ask(server, node, "/v1/client/stats", Measured, {"node_id": node})
 
     def _stats_of(self, server: Target, allocation: RecoveringAllocation) -> AllocationStats | None:
         path = f"/v1/client/allocation/{quote(allocation.id, safe='')}/stats"

@@ -1,8 +1,10 @@
 """What a client's measurements say about tasks that the servers list as running."""
 
+from random import Random
+
 import pytest
 
-from telemetry.jobs.task_watch import AllocationStats, Measured, RecoveringAllocation, TaskWatch
+from telemetry.jobs.task_watch import AllocationStats, HostRounds, Measured, RecoveringAllocation, TaskWatch
 
 START = 1_000
 ALLOCATION = RecoveringAllocation("a", "default", "c1", main_tasks=("app",), started_at=START, failed_at=0.0)
@@ -12,11 +14,15 @@ def stats(latest, **tasks):
     return AllocationStats(int(latest * 1e9), {name: Measured(int(at * 1e9)) for name, at in tasks.items()})
 
 
-def confirmed_after(answer, interval=1):
-    """Return the seconds until the allocation is confirmed, or None. *answer* takes the time, and returns the stats."""
-    watch = TaskWatch(asked_at=START, cleared_at=START)
+def confirmed_after(answer, interval=1, placed_at=()):
+    """Return the seconds until the allocation is confirmed, or None. *answer* takes the time, and returns the stats.
+
+    The client measures its host at each *interval*, and whenever an allocation is placed.
+    """
+    watch, host = TaskWatch(asked_at=START, doubted_at=START), HostRounds()
     for now in range(START, START + 600, 2):
-        watch.record(ALLOCATION, answer(now), now - now % interval - interval, now)
+        host.record(max([now - now % interval, *(at for at in placed_at if at <= now)]), now)
+        watch.record(ALLOCATION, answer(now), host.due_since, now)
         if watch.is_confirmed:
             return now - START
     return None
@@ -29,6 +35,39 @@ def test_a_running_task_is_confirmed_after_20_s_at_any_collection_interval(inter
         return stats(measured_at, app=measured_at)
 
     assert 20 == confirmed_after(answer, interval)
+
+
+def every_30_s(now):
+    measured_at = now - (now + 7) % 30
+    return stats(measured_at, app=measured_at)
+
+
+@pytest.mark.parametrize("seed", range(50))
+def test_new_allocations_on_its_client_do_not_make_a_running_task_look_overdue(seed):
+    """Three a minute, on average. The random drill found such a job still down after ten minutes of health."""
+    placed_at = Random(seed).sample(range(START - 60, START + 600), 33)
+
+    assert confirmed_after(every_30_s, 30, placed_at) <= 60
+
+
+def test_a_client_that_never_has_a_quiet_time_holds_the_page_for_six_minutes_at_most():
+    assert confirmed_after(every_30_s, 30, range(START - 60, START + 600, 3)) <= 360
+
+
+def test_a_crash_loop_beside_a_running_sidecar_is_not_confirmed():
+    def answer(now):
+        running_for = (now - START) % 25
+        return stats(now, app=now - max(0, running_for - 10), sidecar=now)
+
+    assert confirmed_after(answer) >= 360
+
+
+def test_a_gap_between_two_watches_is_not_taken_for_the_interval():
+    host = HostRounds()
+    for now in (START, START + 2, START + 500, START + 502):
+        host.record(now, now)
+
+    assert START + 498 == host.due_since
 
 
 def test_a_client_that_measures_nothing_does_not_hold_the_page():
