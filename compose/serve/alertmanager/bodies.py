@@ -21,6 +21,7 @@ from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_o
 from compose.serve.answering.silenced import moment
 from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.incident import Incident, Member, Post
+from compose.serve.incidents.news import has_failed_again
 from compose.serve.messages.fields import DOWN_AGAIN, Message, began_at, end_of, minute, name_of
 from compose.serve.messages.shared import Mentioned
 from compose.serve.messages.writer import AFFECTED_JOBS
@@ -92,7 +93,7 @@ class Outgoings:
     def end(self, post: Post, *, is_listed: bool) -> Outgoing:
         """Return the end of *post*."""
         member = self._incident.members[post.member]
-        change = AGAIN if member.has_left and self._present.is_down_again(member.record) else ""
+        change = AGAIN if member.has_left and has_failed_again(self._incident, member, self._present) else ""
         return Outgoing(self._incident, post, member, False, is_listed, change, (change,), self._since, self._silenced)
 
     @cached_property

@@ -15,6 +15,7 @@ from compose.serve.alertmanager.holdings import NOTIFIED_SECONDS, Holdings, Sent
 from compose.serve.alertmanager.others import RENEWED_SECONDS
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.incidents.incident import Incident, Post
+from compose.serve.incidents.news import health_in
 from telemetry.alerting.health import BAD, Good, Health
 from telemetry.watching.present import Present
 
@@ -135,7 +136,8 @@ class _Difference:
         idle = [group for group in self._holdings.groups_of(post) - notifying if not group.is_about_one_job]
         if post.is_firing or post.is_unheard or any(group.interval_seconds > NOTIFIED_SECONDS for group in idle):
             return False
-        return self._incident.members[post.member].has_left and isinstance(self._health(post), Good)
+        member = self._incident.members[post.member]
+        return member.has_left and isinstance(health_in(self._incident, member, self._present), Good)
 
     def _must_hold_ends(self, due: Sequence[Outgoing]) -> bool:
         """Return whether the ends among *due* must wait for an alert that the Alertmanager has lost.

@@ -55,6 +55,17 @@ def is_down(incident: Incident, member: Member, present: Present) -> bool:
     return member.is_open or health_in(incident, member, present) is BAD
 
 
+def has_failed_again(incident: Incident, member: Member, present: Present) -> bool:
+    """Return whether the end of *member* is outdated. A message that lists jobs speaks for all groups of a job."""
+    record = member.record
+    if present.is_down_again(record):
+        return True
+    lists_job = incident.shared is not None and bool(record.job) and not is_named_by_group(incident, member)
+    if not lists_job or record.ending is not Ending.RECOVERED or record.definition.is_notice:
+        return False
+    return present.has_page(record.job) or bool(present.failing(JOB_DOWN.name, record.job))
+
+
 def is_good(incident: Incident, member: Member, present: Present) -> bool:
     """Return whether a message may call *member* over."""
     return bool(member.record.ended_at) and isinstance(health_in(incident, member, present), Good)
