@@ -5,7 +5,7 @@ from collections import defaultdict
 from functools import reduce
 from operator import and_
 
-from tests.drill.judge.allowances import COPY_PAUSE, RECOVERY
+from tests.drill.judge.allowances import COPY_PAUSE, MARGIN, RECOVERY
 from tests.drill.judge.spans import Spans, union
 from tests.drill.judge.truth import Loss, Mishap, Obstacles
 from tests.stories.events import Kind, Routes
@@ -54,7 +54,8 @@ class Troubles:
         return self._obstacles(self._blind_to_jobs, job)
 
     def of_quorum(self):
-        no_leader = self._record.when(Fact.NO_LEADER)
+        # A leader that lasts less than the margin can fall between two probes.
+        no_leader = self._record.when(Fact.NO_LEADER).moved(0, MARGIN).moved(0, -MARGIN)
         blind = {}
         for serve in self._serves:
             unseeing = self._unseeing(serve).moved(0, RECOVERY)

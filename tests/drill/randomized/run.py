@@ -164,12 +164,15 @@ class RandomDrill:
         self._pause.until(lambda: not any(thread.is_alive() for thread in self._performing), _SETTLE_SECONDS)
         self._pause(_LOOK_SECONDS)  # The last step may have just deployed a job.
         failed = self._failed_deployments(file)
+        repaired_at = self._now()
         self._spawn(self._steps.repair_all, failed)
         deadline = self._now() + _SETTLE_SECONDS
         self._pause(_LOOK_SECONDS)
         while self._now() < deadline and self._still_open(file):
             # A deployment that a crash loop has halted is reported when the loop is over.
-            if later := self._failed_deployments(file) - failed:
+            # If Nomad then reverts the job to a stopped version, that is a page.
+            paged = {each.first.job for each in self._still_open(file) if each.first.at > repaired_at}
+            if later := (self._failed_deployments(file) | (paged & self._steps.job_keys)) - failed:
                 failed |= later
                 self._spawn(self._steps.redeploy, later)
             self._pause(_LOOK_SECONDS)

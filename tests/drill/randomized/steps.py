@@ -135,6 +135,11 @@ class Steps:
             if job.type is JobType.NIGHTLY or key in failed or not self._is_back(job, whole=True):
                 self._mend(job)
 
+    @property
+    def job_keys(self) -> frozenset[str]:
+        """The jobs that `redeploy` can repair."""
+        return frozenset(self._jobs)
+
     def redeploy(self, keys: Collection[str]) -> None:
         """Repair these jobs."""
         for key in keys:
