@@ -186,7 +186,8 @@ class ProcessTable:
     def _write_state(self) -> None:
         """Replace the state file atomically, so that a killed command cannot leave a partial file."""
         text = msgspec.json.format(msgspec.json.encode(list(self._started.values()))) + b"\n"
-        write_files([File(self._folder / "state.json", text, Way.REPLACE)])
+        # The variables of a process can hold a token.
+        write_files([File(self._folder / "state.json", text, Way.REPLACE, 0o600)])
 
 
 def _read_state(folder: Path) -> list[Started]:
