@@ -36,7 +36,7 @@ every 45 s through Alertmanager, and can take five minutes with `--notify`.
 
 ### Other set-ups
 
-`outrider alert list` prints the times for your settings. With the default settings, in seconds:
+`outrider alert list` prints the times for the settings of a full installation. With the default settings, in seconds:
 
 | servers | `serve` | NomadQuorumLost | NomadNoLeader | NomadJobDown |
 |---|---|---|---|---|

@@ -241,11 +241,11 @@ def risk_of(region: Region, name: str, *, with_risk: bool) -> str:
     if left < quorum:
         if with_risk:
             raise MaintenanceError(
-                f"without {name}, region {region.name} has no quorum ({left} of {quorum} servers needed), and "
+                f"without {name}, region {region.name} has no quorum (it needs {quorum}, and has {left} left), and "
                 "NomadQuorumLost is never silenced: leave --with-risk out"
             )
         return (
-            f"Without {name}, region {region.name} has no quorum ({left} of {quorum} servers needed): Nomad cannot schedule "
+            f"Without {name}, region {region.name} has no quorum (it needs {quorum}, and has {left} left): Nomad cannot schedule "
             "work, and NomadQuorumLost will page."
         )
     if left > quorum:

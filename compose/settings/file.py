@@ -259,6 +259,9 @@ def _check_rules(top: Section, rules: RuleSettings) -> None:
     try:
         rule_set(rules)
     except RuleError as error:
+        alert, _, problem = str(error).partition(": ")
+        if alert in rules.choices:
+            raise top.error_at(("rules", alert), f"cannot be used: {problem}") from None
         raise top.error("rules", f"cannot be used: {error}") from None
 
 

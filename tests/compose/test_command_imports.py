@@ -80,7 +80,7 @@ def test_a_for_that_the_rules_refuse_stops_build_but_not_why(run, tmp_path):
     file = tmp_path / "outrider.yaml"
     file.write_text(file.read_text().replace('"20m"', '"1s"'))
 
-    assert "NomadCommitSlow: `for` is 1s" in run("build")[0]
+    assert "rules.NomadCommitSlow cannot be used: `for` is 1s" in run("build")[0]
     assert 'Job "job-00001"' in run("why job-00001")[0]
 
 

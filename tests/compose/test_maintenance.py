@@ -190,9 +190,9 @@ def test_the_silence_of_a_region_leaves_out_its_pages():
         (
             2,
             False,
-            "Without server-2, region global has no quorum (1 of 2 servers needed): Nomad cannot schedule work",
+            "Without server-2, region global has no quorum (it needs 2, and has 1 left): Nomad cannot schedule work",
         ),
-        (1, False, "Without server-2, region global has no quorum (0 of 1 servers needed)"),
+        (1, False, "Without server-2, region global has no quorum (it needs 1, and has 0 left)"),
     ],
 )
 def test_the_note_on_a_silenced_server_depends_on_the_expected_size(expected, with_risk, said):

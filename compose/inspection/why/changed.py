@@ -45,7 +45,7 @@ def _version_lines(evidence: JobEvidence, report: GroupReport, version: Job, beg
     text += f", {gap} before the {failure}." if submitted <= report.since else "."
     text += f" The current version is {evidence.versions[0].Version}." if place else ""
     if place >= len(evidence.diffs):
-        yield f"{text} Nomad has no earlier version."
+        yield f"{text} Nomad has no version before version {version.Version}."
         return
     changes = changes_of(evidence.diffs[place], hides_content=evidence.hides_content)
     changes.sort(key=lambda change: change.group != report.group)
