@@ -114,3 +114,13 @@ def test_a_process_without_state_does_not_blame_a_client_that_is_back(setup, fau
     verdict = tell(story(setup, *events, until=430))
 
     assert [] == [narration(verdict, finding) for finding in verdict.findings]
+
+
+@pytest.mark.slow
+def test_a_restart_posts_no_old_end_into_the_group_of_a_fall_back():
+    """That end repeated the fall-back's page, and gave its "resolved" the text of the outage before."""
+    events = Event(30, Kind.QUORUM_LOST, "", 30), Event(226, Kind.SERVE_STOPS, "first", 58)
+    verdict = tell(fixed_deliveries.story(*events, Event(244, Kind.QUORUM_LOST, "", 42), seed=639219))
+
+    assert [] == verdict.findings
+    assert 1 == narration(verdict).count("RESOLVED: Nomad has a leader again")

@@ -217,11 +217,11 @@ class Holdings:
     def _follow_end(self, post: Post, now: float) -> None:
         """An end is swallowed, or on its way, or notified. It is released once no restart would need it."""
         goes_on = any(group in self._heard_groups for group in self.groups_of(post))
-        if goes_on:
+        is_notified = self.url in post.end_notified_by
+        if goes_on or is_notified:  # A fall-back may fire in the group of an old end.
             self._take_over_end(post)
         sent = self.sent(post)
         end = sent if sent and not sent.is_firing else None
-        is_notified = self.url in post.end_notified_by
         if not is_notified and self._is_muted(post, now):
             self._note_swallowed(post, end, now)
         elif post.muted_since:
