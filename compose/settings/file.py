@@ -155,6 +155,14 @@ def parse_settings(text: str, file: str = "outrider.yaml", *, checks_rules: bool
 
 def settings_of(top: Section, text: str, *, checks_rules: bool = True) -> Settings:
     """Return the settings in *top*, which is the parsed *text*."""
+    settings = _read_settings(top, text)
+    top.finish()
+    if checks_rules:
+        _check_rules(top, settings.rules)
+    return settings
+
+
+def _read_settings(top: Section, text: str) -> Settings:
     backend, times, login = read_backend(top)
     serve = read_serve(top)
     lookups = read_lookups(top, None, serve.endpoints if serve else ())
@@ -203,7 +211,7 @@ def settings_of(top: Section, text: str, *, checks_rules: bool = True) -> Settin
     )
     check_delivery(top)
     job_defaults, serve = _job_defaults(top, serve)
-    settings = Settings(
+    return Settings(
         description=description,
         rules=rules,
         manifest=manifest_of(top),
@@ -220,10 +228,6 @@ def settings_of(top: Section, text: str, *, checks_rules: bool = True) -> Settin
         source=text,
         named_watchers=frozenset(name for name in _WATCHERS if top.has(name)),
     )
-    top.finish()
-    if checks_rules:
-        _check_rules(top, rules)
-    return settings
 
 
 def _job_defaults(top: Section, serve: ServeSettings | None) -> tuple[tuple[Default, ...], ServeSettings | None]:
