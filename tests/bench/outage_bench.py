@@ -32,12 +32,12 @@ JOBS, DOWN_JOBS, SECONDS = sized(20_000, 8), sized(2_500, 3), sized(600.0, 1.0)
 SETTINGS = """\
 cluster: bench
 servers: [{{name: s1, address: "{nomad}"}}]
-prometheus: 127.0.0.1:{prometheus_port}
 jobs: [{{down_after: {down_after}s}}]
 """
-"""Nothing listens on the port of Prometheus. One at the default address would get requests, and change the figures."""
+# Nothing listens on the port of Prometheus. One at the default address would get requests, and change the figures.
 WITH_ALERTMANAGER = """\
 alertmanager: 127.0.0.1:{port}
+prometheus: 127.0.0.1:{prometheus_port}
 serve: {{address: "127.0.0.1:4650"}}
 receivers: [{{name: operators, webhook: {{url: "{url}"}}}}]
 """
@@ -63,11 +63,11 @@ class Watcher(NamedTuple):
 def start(stack, way, commit, nomad, receiver):
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
     path, file = f"/{folder.name}", folder / "outrider.yaml"
-    text = SETTINGS.format(nomad=nomad, prometheus_port=free_port(), down_after=sized(30, 1))
+    text = SETTINGS.format(nomad=nomad, down_after=sized(30, 1))
     options = ("--notify", receiver.url(path).replace("http://", "json://"))
     if way == "alertmanager":
         port, options = free_port(), ()
-        text += WITH_ALERTMANAGER.format(port=port, url=receiver.url(path))
+        text += WITH_ALERTMANAGER.format(port=port, prometheus_port=free_port(), url=receiver.url(path))
         generate.build(parse_settings(text), folder / "out")
         program = find_or_explain("alertmanager")[0][-1]
         stack.enter_context(run_alertmanager(program.path, folder / "out/alertmanager.yml", folder / "data", port))
