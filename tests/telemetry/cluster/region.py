@@ -26,14 +26,14 @@ class Region:
 
     def _start(self, saved_state):
         self.alert_store = AlertStore(saved_state.records)
-        self.servers = ServerEvaluator(self.alert_store, saved_state.servers)
+        self.servers = ServerEvaluator(self.alert_store, saved_state.servers, saved_state.term)
         self.clients = ClientEvaluator(self.alert_store, self.servers, saved_state.clients)
         self.series = VerdictSeries(self.alert_store, self.servers, self.clients)
 
     def restart(self):
-        self._start(
-            decoded(encoded(SavedState(self.alert_store.records(), [], self.servers.known, self.clients.stored())))
-        )
+        term = self.clients.term or self.servers.term
+        saved_state = SavedState(self.alert_store.records(), [], self.servers.known, self.clients.stored(), term=term)
+        self._start(decoded(encoded(saved_state)))
         return self
 
     def view(self, name, index=0, *, leads=False, term=1):
