@@ -139,7 +139,7 @@ class Holdings:
         return [post for post in heard if self.is_held(post) and now >= self.notified_at(post)]
 
     def owed_ends(self) -> list[Post]:
-        """Return the ended alerts that the Alertmanager no longer lists, although their end is not on its way."""
+        """Return the ended alerts that need a note: their end is unsent, was swallowed, or waits for a slow group."""
         decided = (post for incident, post in self._posting.posts.values() if self._posting.decides(incident))
         ended = (post for post in decided if not (post.is_firing or post.is_unheard or self.is_listed(post)))
         needed = (post for post in ended if self.url in post.holders and self.url not in post.end_notified_by)
@@ -170,9 +170,8 @@ class Holdings:
                 self._seen.add(fingerprint)
                 self._listed.add(fingerprint)
                 if each.is_late and not self.is_held(post):
-                    post.muted_since = (
-                        0.0  # A late page is posted only without a mute, so no earlier one can swallow it.
-                    )
+                    # A late page is posted only while nothing mutes it, so an earlier mute cannot have swallowed it.
+                    post.muted_since = 0.0
                 self._note_held(post, now)
                 post.is_late |= each.is_late
             elif earlier is None or earlier.is_firing or earlier.is_swallowed:
