@@ -38,6 +38,8 @@ RECONNECT_SECONDS = 90.0
 
 The client must then respond through a server, and it can take 40 s to give up on a hung server.
 """
+LISTED_SECONDS = 360.0
+"""A client that Nomad still lists as ready after this long sends heartbeats, even if there was an election."""
 STRANDED_SECONDS = 30.0
 """How long after its loss a client that answers still shows that its zone is up. It may be waiting for a hung server."""
 DOUBTED_MAX = 500
@@ -116,9 +118,17 @@ class ClientEvaluator:
         return {zone: self._ready.get(zone) or self._just_lost.get(zone, []) for zone in self._servers.dark_zones()}
 
     def asked(self, reached: Mapping[str, bool | None], now: float, *, has_route: bool) -> None:
-        """Record which unconfirmed clients responded. *has_route* means that this process reaches another client."""
+        """Record which unconfirmed clients responded. *has_route* means that this process reaches another client.
+
+        About a client that cannot be asked, Nomad's list is believed again after `LISTED_SECONDS`.
+        """
         wait = HEARTBEAT_SECONDS if has_route else RECONNECT_SECONDS
-        self.doubted = {node_id: since for node_id, since in self.doubted.items() if not reached.get(node_id)}
+        unasked = {node for node, answer in reached.items() if answer is None} - self._unreachable
+        self.doubted = {
+            node: since
+            for node, since in self.doubted.items()
+            if not reached.get(node) and not (node in unasked and now - since >= LISTED_SECONDS)
+        }
         self._unreachable |= {
             each for each, since in self.doubted.items() if reached.get(each) is False and now - since >= wait
         }

@@ -4,12 +4,13 @@ A server accepts 100 connections from one host. It forwards some requests to a c
 that client answers or its session ends, even if the caller has given up. So a request that timed out still counts.
 """
 
+import logging
 import threading
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from telemetry.apis.nomad_api import ApiNotAsked, ApiUnreachable
+from telemetry.apis.nomad_api import ApiFailure, ApiNotAsked, ApiUnreachable
 from telemetry.shared.clock import Clock
 
 AT_ONCE = 25
@@ -19,11 +20,15 @@ HELD_SECONDS = 45.0
 """A server pings each client's session every 30 s, and ends it after 10 s without an answer."""
 _PAUSE_SECONDS = 5.0
 
+log = logging.getLogger(__name__)
+
 
 class Forwarding:
     """The requests that each server still holds. Thread-safe."""
 
     def __init__(self, clock: Clock) -> None:
+        self.blocked: set[str] = set()
+        """The servers for which a policy or a proxy has answered the last probe of a client."""
         self._clock = clock
         self._lock = threading.Lock()
         self._turns = defaultdict[str, threading.Semaphore](lambda: threading.Semaphore(AT_ONCE))
@@ -33,6 +38,14 @@ class Forwarding:
         """Return the semaphore to hold while a connection to *server* is open."""
         with self._lock:
             return self._turns[server]
+
+    def block(self, server: str, error: ApiFailure) -> None:
+        """Add *server* to `blocked`, and log *error* if it is new there."""
+        with self._lock:
+            if server in self.blocked:
+                return
+            self.blocked.add(server)
+        log.warning("cannot probe clients through /v1/client/stats server=%s error=%r", server, str(error)[:200])
 
     def is_full(self, server: str) -> bool:
         """Return whether *server* must get no further request that may hang."""

@@ -18,11 +18,13 @@ from telemetry.apis.nomad_api import (
     ApiUnreachable,
     NomadApi,
 )
+from telemetry.cluster.clients import LISTED_SECONDS
 from telemetry.cluster.connections import NewConnections
 from telemetry.nomad import bodies
 from telemetry.nomad.answers import Answer, answer_of, ask_for_leader
 from telemetry.nomad.bodies import BodyError
 from telemetry.nomad.probe_failures import ProbeFailure, connection_failure_of, failure_of
+from telemetry.nomad.refusals import is_refusal
 from telemetry.scrape.description import Target
 from telemetry.shared.address import is_host_port
 from telemetry.watching.polling.readers import Reading
@@ -35,8 +37,8 @@ CONNECT_SECONDS = 10.0
 """How often a steady server gets a new connection, which can cost a TLS handshake. Any other gets twice as many."""
 
 _HEALTH = "/v1/agent/health"
-_SILENT_SECONDS = 360.0
-"""A client that Nomad still lists as ready after this long sends heartbeats, even if there was an election."""
+_NO_SESSION = ("No path to node", "Unknown node")
+"""What Nomad says, with 404, about a client that has no connection to a server."""
 _AT_ONCE = 32
 """Maximum concurrent client probes."""
 
@@ -232,8 +234,8 @@ class ZonesProbe:
         reached = {}
         if server := answering_server(self._settings, self._reading):
             for zone, clients in self._reading.region_state.suspects().items():
-                with ThreadPoolExecutor(CLIENTS_ASKED) as pool:
-                    answers = list(pool.map(partial(self._is_running, server), clients[:CLIENTS_ASKED]))
+                # A TLS error shows that the client's zone has power and a network.
+                answers = self._reached(server, clients[:CLIENTS_ASKED], accepts_tls_error=True).values()
                 if any(answers) or None not in answers:
                     reached[zone] = any(answers) or self._has_survivor(server, clients[CLIENTS_ASKED:])
         if not self._reading.is_over:
@@ -251,11 +253,24 @@ class ZonesProbe:
         with ThreadPoolExecutor(MORE_CLIENTS_ASKED) as pool:
             return any(pool.map(is_running, spread))
 
-    def _is_running(self, server: Target, node_id: str) -> bool | None:
-        """Like `_is_reached`, but a TLS error counts as a response: the client's zone has power and a network."""
-        return self._is_reached(server, node_id, accepts_tls_error=True)
+    def _reached(
+        self, server: Target, clients: Sequence[str], *, accepts_tls_error: bool = False
+    ) -> dict[str, bool | None]:
+        """Return whether each client responds. Its silence counts only if there is a way to ask it."""
+        ask = partial(self._is_reached, server, accepts_tls_error=accepts_tls_error)
+        with ThreadPoolExecutor(_AT_ONCE) as pool:
+            reached = dict(zip(clients, pool.map(ask, clients), strict=True))
+        if False in reached.values() and server.name in self._reading.forwarding.blocked and not self._has_route():
+            return _without_silence(reached)
+        return reached
 
-    def _is_reached(self, server: Target, node_id: str, *, accepts_tls_error: bool = False) -> bool | None:
+    def _has_route(self) -> bool:
+        """Return whether any client answers this process directly."""
+        addresses = filter(None, self._reading.region_state.client_addresses.values())
+        with ThreadPoolExecutor(CLIENTS_ASKED) as pool:
+            return any(pool.map(partial(is_alive, self._settings), addresses))
+
+    def _is_reached(self, server: Target, node_id: str, *, accepts_tls_error: bool) -> bool | None:
         """Return whether the client responds, or None if *server* is unreachable or has no address for it."""
         if (address := address_of(self._settings, self._reading, server, node_id)) is None:
             return None
@@ -276,13 +291,10 @@ class ElectionProbe(ZonesProbe):
         """Probe each unconfirmed client once."""
         region_state, began = self._reading.region_state, self._reading.clock.wall()
         if (clients := region_state.doubted()) and (server := answering_server(self._settings, self._reading)):
-            with ThreadPoolExecutor(_AT_ONCE) as pool:
-                reached = dict(zip(clients, pool.map(partial(self._is_reached, server), clients), strict=True))
-                others = filter(None, region_state.client_addresses.values()) if False in reached.values() else ()
-                has_route = any(pool.map(partial(is_alive, self._settings), others))
+            reached = self._reached(server, clients)
+            has_route = False in reached.values() and self._has_route()
             if not has_route and self._reading.forwarding.is_full(server.name):
-                # Neither way could ask every client, so a missing answer proves nothing.
-                reached = {client: answer or None for client, answer in reached.items()}
+                reached = _without_silence(reached)  # Neither way could ask every client.
             region_state.doubted_probed(reached, began, has_route=has_route)
         return max(PROBE_SECONDS, len(clients) / _AT_ONCE)
 
@@ -301,15 +313,12 @@ class RecoveryProbe(ZonesProbe):
         recovering = region_state.workload.recovering_clients() if region_state.workload else set()
         clients = sorted(recovering)[:_AT_ONCE]
         server = answering_server(self._settings, self._reading)
-        reached: dict[str, bool | None] = {}
-        if clients and server:
-            with ThreadPoolExecutor(_AT_ONCE) as pool:
-                reached = dict(zip(clients, pool.map(partial(self._is_reached, server), clients), strict=True))
+        reached = self._reached(server, clients) if clients and server else {}
         silent = [client for client, is_reached in reached.items() if is_reached is False]
         unasked = {client for client, is_reached in reached.items() if is_reached is None and region_state.shortage}
         self._silent_since = {each: self._silent_since.get(each, now) for each in silent}
         region_state.evidence.silent = {
-            each for each, since in self._silent_since.items() if now - since < _SILENT_SECONDS
+            each for each, since in self._silent_since.items() if now - since < LISTED_SECONDS
         }
         # Those past the limit must not wait for ever.
         region_state.evidence.probed = recovering - unasked if server else ()
@@ -317,7 +326,7 @@ class RecoveryProbe(ZonesProbe):
 
 
 def is_connected(settings: ExporterSettings, reading: Reading, server: Target, node_id: str) -> bool | None:
-    """Return whether a client answers through *server*, or None if there is no room for the request, here or there."""
+    """Return whether a client answers through *server*, or None if the request is blocked or there is no room for it."""
     forwarding = reading.forwarding
     with forwarding.turn(server.name), NomadApi(settings.api_of(server, settings.timeout_seconds)) as api:
         if forwarding.is_frozen(server.name, node_id):
@@ -329,9 +338,27 @@ def is_connected(settings: ExporterSettings, reading: Reading, server: Target, n
                 api.get("/v1/client/stats", {"node_id": node_id})
         except ApiNotAsked:
             return None
-        except ApiFailure:
+        except ApiFailure as error:
+            if _is_blocked(error):
+                forwarding.block(server.name, error)
+                return None
+            forwarding.blocked.discard(server.name)
             return False
+        forwarding.blocked.discard(server.name)
         return True
+
+
+def _is_blocked(error: ApiFailure) -> bool:
+    """Return whether a policy or a proxy has answered a request about a client, so that the client was not asked."""
+    if not isinstance(error, ApiError):
+        return isinstance(error, ApiMalformed)
+    has_failed_behind = error.status in {HTTPStatus.INTERNAL_SERVER_ERROR, HTTPStatus.GATEWAY_TIMEOUT}
+    return is_refusal(error) or not (has_failed_behind or any(each in error.body for each in _NO_SESSION))
+
+
+def _without_silence(reached: dict[str, bool | None]) -> dict[str, bool | None]:
+    """Return *reached* for the case that a missing answer proves nothing."""
+    return {client: answer or None for client, answer in reached.items()}
 
 
 def address_of(settings: ExporterSettings, reading: Reading, server: Target, node_id: str) -> str | None:

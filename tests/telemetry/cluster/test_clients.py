@@ -8,7 +8,7 @@ from telemetry.alerting.evidence import LossReport
 from telemetry.alerting.records import Ending
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.catalogue import verdicts
-from telemetry.cluster.clients import CLIENTS_MAX
+from telemetry.cluster.clients import CLIENTS_MAX, LISTED_SECONDS
 from tests.telemetry.cluster.region import Region
 
 
@@ -255,6 +255,17 @@ def test_probes_of_unconfirmed_clients_continue_after_a_restart(region):
     region.clients.asked(dict.fromkeys(region.clients.doubted, False), region.now, has_route=True)
 
     assert {"a", "c"} == region.wait().clients.evidence.unreachable.keys()
+
+
+def test_nomad_is_believed_again_about_a_client_that_cannot_be_asked(region):
+    """A client that was found silent stays lost."""
+    after_an_election(region, 25, "a").view("s3", leads=True, term=3).wait()
+
+    def doubted_after(seconds):
+        region.wait(seconds).clients.asked(dict.fromkeys("abcd"), region.now, has_route=False)
+        return sorted(region.clients.doubted)
+
+    assert (list("abcd"), ["a"]) == (doubted_after(300), doubted_after(int(LISTED_SECONDS) - 300))
 
 
 def test_an_unconfirmed_client_recovers_when_it_answers_a_probe(region):

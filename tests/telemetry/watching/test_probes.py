@@ -9,10 +9,11 @@ from telemetry.apis.nomad_api import NomadApi
 from telemetry.catalogue import verdicts
 from telemetry.watching.polling.check_readers import NomadChecksReader
 from telemetry.watching.polling.forwarding import ABANDONED_MAX, HELD_SECONDS
-from telemetry.watching.polling.probes import ClientsProbe, ServerProbe, ZonesProbe, is_connected
+from telemetry.watching.polling.probes import ClientsProbe, ElectionProbe, ServerProbe, ZonesProbe, is_connected
 from tests.telemetry.watching.fake_nomad import FakeNomad
 
 LEADER, HEALTH = "/v1/status/leader", "/v1/agent/health"
+NO_PATH = 404, b"No path to node"
 
 
 @pytest.fixture
@@ -106,14 +107,16 @@ def test_servers_that_refuse_the_login_have_not_lost_the_quorum(world, status):
     assert 0 == probe(world, 12)[0]
 
 
-@pytest.mark.parametrize(("by_server", "directly", "reached"), [(200, 0, True), (404, 200, True), (404, 0, False)])
+@pytest.mark.parametrize(
+    ("by_server", "directly", "reached"), [((200, b"{}"), 0, True), (NO_PATH, 200, True), (NO_PATH, 0, False)]
+)
 def test_a_zone_is_unreachable_only_if_direct_and_forwarded_probes_both_fail(
     world, client, monkeypatch, by_server, directly, reached
 ):
     """The client gets no token."""
     found = {}
     world.servers[0].answers["/v1/node/n1"] = (200, json.dumps({"HTTPAddr": client.target.address}).encode())
-    world.servers[0].answers["/v1/client/stats"], client.answers[HEALTH] = (by_server, b"{}"), (directly, b"{}")
+    world.servers[0].answers["/v1/client/stats"], client.answers[HEALTH] = by_server, (directly, b"{}")
     monkeypatch.setattr(world.region_state, "suspects", lambda: {"b": ["n1"]})
     monkeypatch.setattr(world.region_state, "zones_probed", found.update)
 
@@ -121,6 +124,36 @@ def test_a_zone_is_unreachable_only_if_direct_and_forwarded_probes_both_fail(
 
     assert {"b": reached} == found
     assert client.asked_with(None) == set(client.paths())
+
+
+@pytest.mark.parametrize(
+    ("by_server", "has_route", "reached"),
+    [
+        (NO_PATH, False, False),
+        ((404, b"Unknown node n1"), False, False),
+        ((500, b"rpc error: EOF"), False, False),
+        ((504, b"Gateway Timeout"), False, False),
+        ((403, b"Forbidden"), False, None),
+        ((404, b"<h1>Not Found</h1>"), False, None),
+        ((429, b"Too Many Requests"), False, None),
+        ((500, b"rpc error: ACL token expired"), False, None),
+        ((200, b"<h1>Sign in</h1>"), False, None),
+        ((403, b"Forbidden"), True, False),
+    ],
+)
+def test_a_client_is_silent_only_if_there_is_a_way_to_ask_it(world, client, monkeypatch, by_server, has_route, reached):
+    """A proxy can block the way through the servers, and a firewall the direct one."""
+    found = {}
+    with closing(FakeNomad("dead")) as dead:
+        world.servers[0].answers["/v1/node/n1"] = (200, json.dumps({"HTTPAddr": dead.target.address}).encode())
+        world.servers[0].answers["/v1/client/stats"], dead.answers[HEALTH] = by_server, (0, b"")
+        world.read_all().region_state.client_addresses = {"n2": (client if has_route else dead).target.address}
+        monkeypatch.setattr(world.region_state, "doubted", lambda: ["n1"])
+        monkeypatch.setattr(world.region_state, "doubted_probed", lambda answers, *_, **__: found.update(answers))
+
+        ElectionProbe(world.settings, world.reading).step()
+
+    assert {"n1": reached} == found
 
 
 def test_unanswered_probes_are_capped_until_the_server_has_dropped_them(world):
