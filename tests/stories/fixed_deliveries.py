@@ -207,4 +207,11 @@ STORIES = {
         routes=Routes.OWN,
         seed=200305,
     ),
+    "first_page_after_a_start_blames_a_client_that_is_long_back": story(
+        Event(291.3, Kind.CLIENTS_DIE, "edge-1", 70.7),
+        Event(662.3, Kind.STATE_LOST, "first", 78.6),
+        Event(662.4, Kind.CRASH, "wiki", 87.6),
+        setup=Setup.NOTIFY,
+        seed=300048,
+    ),
 }

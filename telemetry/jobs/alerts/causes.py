@@ -121,8 +121,8 @@ def _lost_client(group: Group, broken: Break, evidence: ClusterEvidence) -> Caus
     is_repaired = not group.status.state.is_outage and timeline.counts.serving >= timeline.counts.asked
     if is_repaired and lost.node not in evidence.gone:
         return None  # Just after a start, the clients may not have been read yet.
-    is_back = lost.node in evidence.names and lost.node not in evidence.gone
-    if is_back and _has_failed_since(timeline, broken.at):
+    may_be_back = lost.node not in evidence.gone and (lost.node in evidence.names or not evidence.names)
+    if may_be_back and _has_failed_since(timeline, broken.at):
         return None
     return evidence.lost.get(lost.node) or Cause(CauseKind.CLIENTS, named_clients([lost.client]), lost_at)
 

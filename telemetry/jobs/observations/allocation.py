@@ -198,6 +198,11 @@ class ObservedAllocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return min(times)
 
     @property
+    def has_served_unrecorded(self) -> bool:
+        """Whether it was healthy before its first known failure, and Nomad has dropped its first events."""
+        return bool(self.tasks.forgotten_until) and self.healthy_at < self.failed_at
+
+    @property
     def last_failure_at(self) -> float:
         """When one of its tasks last failed, or 0."""
         return self.faults.failures[-1].seconds if self.faults.failures else 0.0

@@ -280,8 +280,14 @@ def _end_of_service(status: GroupStatus, timeline: Timeline, now: float) -> floa
         # After a restart, Nomad may have dropped the events that showed how long the replaced group had served.
         was_replaced = status.state is GroupState.REPLACING and run.end == status.stopped_at
         if has_ended and (run.start <= status.served_from or is_steady(run.seconds) or was_replaced):
-            return run.end
+            return _end_of_forgotten_run(timeline, after=run.end)
     return None
+
+
+def _end_of_forgotten_run(timeline: Timeline, after: float) -> float:
+    """Return *after*, or the oldest event of an allocation that became healthy later and whose events Nomad has dropped."""
+    served = (each for each in timeline.allocations if each.has_served_unrecorded and each.healthy_at > after)
+    return max([after, *(each.tasks.forgotten_until for each in served)])
 
 
 def _disconnected_since(timeline: Timeline) -> float:

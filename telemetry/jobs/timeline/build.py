@@ -129,7 +129,7 @@ def _recorded_from(allocation: ObservedAllocation) -> float:
 
 
 def _has_served_unrecorded(observed: Observations, allocations: Sequence[ObservedAllocation]) -> bool:
-    if any(each.tasks.forgotten_until and each.healthy_at < each.failed_at for each in allocations):
+    if any(each.has_served_unrecorded for each in allocations):
         return True
     # `Stable` proves nothing for a system job: Nomad sets it even if the job matches no client.
     was_deployed = bool(observed.lifetime.was_stable) and observed.kind != "system"

@@ -208,6 +208,24 @@ def test_short_runs_never_count_as_serving_even_if_nomad_has_dropped_events():
             assert "starting" == watcher.tick()[series.STATE_SECONDS].labels[3], second
 
 
+def test_a_start_does_not_date_a_crash_loop_back_to_the_loss_of_an_earlier_allocation():
+    """The replacement has served for five minutes, and Nomad has dropped the events of that run."""
+    stage = Stage(restart_delay=5, attempts=99)
+    nomad = stage.nomad
+    nomad.lose(nomad.live()[0])
+    stage.after(300)
+    nomad.lifetime = 3
+    stage.crash()
+    for _ in range(60):
+        nomad.tick()
+    stage.watcher.start()
+
+    sample = stage.after(20)[series.STATE_SECONDS]
+
+    assert "down" == sample.labels[3]
+    assert sample.value <= 80
+
+
 def test_the_outage_of_a_replacement_that_served_begins_at_its_crash():
     """Not at the deadline, which passed while it ran."""
     stage = Stage()
