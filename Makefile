@@ -15,6 +15,8 @@ PAGES := telemetry.render agent.config.telemetry_page alert_rules.output.alerts_
 FAST_WORKERS := -n 3 --dist loadfile --no-loadscope-reorder
 # Three in the foreground and two in the background: see tests/workers.py.
 WORKERS := -n 5 --dist loadfile --no-loadscope-reorder
+# These tests need 30 Alertmanagers to act within fractions of a second, so nothing runs beside them.
+ALONE := tests/harness/alertmanager_comparison
 HAS_DOCKER := docker compose version >/dev/null 2>&1 && docker info >/dev/null 2>&1
 # Every clone has the same project name, so only this label tells whose containers they are.
 HAS_CONTAINERS := $(HAS_DOCKER) && [ -n "$$(docker ps -aq --filter "label=com.docker.compose.project.working_dir=$$PWD")" ]
@@ -46,7 +48,12 @@ test: lint programs ## Run lint, the fast tests and one end-to-end test. Of one 
 	@$(BIN)/pytest -rs --durations=10 $(if $(filter tests%,$(ARGS)),-m "not proof",-m "not slow and not proof" $(FAST_WORKERS)) $(ARGS)
 
 test-slow: $(TESTS) programs ## Run the other tests of CI: real agents, Prometheus, Alertmanager, Nomad, and simulations.
-	@$(BIN)/pytest -rs -m "slow and not proof" $(if $(filter tests%,$(ARGS)),,$(WORKERS)) $(ARGS)
+ifeq ($(filter tests%,$(ARGS)),)
+	@$(BIN)/pytest -rs -m "slow and not proof" $(WORKERS) --ignore=$(ALONE) $(ARGS)
+	@$(BIN)/pytest -rs $(ALONE)
+else
+	@$(BIN)/pytest -rs -m "slow and not proof" $(ARGS)
+endif
 
 gate: $(TESTS) programs newer-tools ## Run the proofs that a release needs, in two hours at most. A part: ONLY=faults
 	@$(BIN)/python -m tests.gate $(ONLY)
