@@ -4,25 +4,44 @@ Each function recognises the findings of one fault, so that new seeds fail only 
 has a short story for each. When that story passes, delete the function.
 """
 
+from tests.drill.judge.violations import Breach
+from tests.stories.events import Kind
+
 
 class Case:
     """A finding, and its circumstances."""
 
     def __init__(self, verdict, finding):
-        self._record, self._finding = verdict.record, finding
+        self._record = verdict.record
         self.breach, self.subject, self.notification = finding.breach, finding.subject, finding.notification
+        self.at, self.has_alertmanager = finding.at, verdict.record.has_alertmanager
+        self._texts = verdict.texts
 
-    @property
-    def name(self):
-        """The job or the client of the subject."""
-        return self.subject.name.rpartition("/")[2]
+    def had(self, fact, start, end):
+        """Return whether *fact* was true of anything between these times."""
+        return bool(self._record.when(fact).within(start, end))
 
-    def had_before(self, fact, name=None):
-        """Return whether *fact* was true of *name*, or of anything, at any time before the finding."""
-        return bool(self._record.when(fact, name).within(0.0, self._finding.at))
+    def titles(self, start, end):
+        """Return the titles of the messages to the operators between these times."""
+        return [text.partition("\n")[0] for at, text in self._texts if start <= at <= end]
 
 
-KNOWN_FAULTS = ()
+def late_page_that_is_inhibited_at_once_ends_a_turn_later(case):
+    """Alertmanager may not have sent that page yet, so it gets the page again before the end."""
+    if not (case.breach is Breach.NO_END and case.has_alertmanager and case.notification.is_late):
+        return False
+    return any("Quorum lost" in title for title in case.titles(case.notification.at, case.notification.at + 30))
+
+
+def lost_state_splits_a_shared_incident(case):
+    """With `--notify`, jobs that stay down after their shared cause is over page one by one after a loss of the state."""
+    if case.breach is not Breach.PAGED_TWICE or case.has_alertmanager:
+        return False
+    titles = case.titles(case.at - 60, case.at + 1)
+    return case.had(Kind.STATE_LOST, case.at - 60, case.at) and 1 < len(titles) == len(set(titles))
+
+
+KNOWN_FAULTS = (late_page_that_is_inhibited_at_once_ends_a_turn_later, lost_state_splits_a_shared_incident)
 """The first one that fits explains a finding."""
 
 

@@ -2,11 +2,37 @@
 
 import pytest
 
+from tests.stories import known_faults
+from tests.stories.events import Event, Kind, Plan, Routes, Setup
 from tests.stories.known_faults import KNOWN_FAULTS, known_fault, new_findings
 from tests.stories.shrinking import narration
 from tests.stories.story import tell
 
-STORIES = {}
+STORIES = {
+    known_faults.late_page_that_is_inhibited_at_once_ends_a_turn_later: Plan(
+        200585,
+        Setup.TWO_SERVES,
+        (
+            Event(30.9, Kind.LEADER_DIES, "", 75.2),
+            Event(358.6, Kind.ALERTMANAGER_CRASHES, "", 169.1),
+            Event(470.5, Kind.QUORUM_LOST, "", 89.4),
+            Event(851.7, Kind.LEADER_DIES, "", 20),
+            Event(854.5, Kind.SERVER_DIES, "server-3", 6.6),
+        ),
+        Routes.OWN,
+    ),
+    known_faults.lost_state_splits_a_shared_incident: Plan(
+        300153,
+        Setup.NOTIFY,
+        (
+            Event(24.7, Kind.CRASH, "wiki", 60),
+            Event(30, Kind.CLIENTS_DIE, "edge-1", 292.1),
+            Event(51.4, Kind.CRASH, "mail", 564.7),
+            Event(59.3, Kind.CRASH, "wiki", 556.8),
+            Event(575.2, Kind.STATE_LOST, "first", 5.1),
+        ),
+    ),
+}
 
 
 class KnownFault(Exception):
