@@ -55,7 +55,8 @@ def by_alerts(message):
         down=down,
         over=frozenset(filter(None, map(_subject, ended))) - down,
         facts=frozenset(
-            f"{each in firing} {each.get('severity')} {_name(each)} {_field(each, 'effect')}" for each in message.alerts
+            f"{_state(each, firing)} {each.get('severity')} {_name(each)} {_field(each, 'effect')}"
+            for each in message.alerts
         ),
         others=_others(firing),
         causes=frozenset(cause for each in firing for cause in reading.blamed(_field(each, "cause"), down)),
@@ -66,6 +67,13 @@ def by_alerts(message):
         is_late=is_late,
         is_about_unseen=bool(firing) and all(reading.UNSEEN in alert.text for alert in firing),
     )
+
+
+def _state(alert, firing):
+    """An end beside a new alert of the same name does not tell a person that the trouble is over."""
+    if alert in firing:
+        return "firing"
+    return "again" if _name(alert) in map(_name, firing) else "over"
 
 
 def _field(alert, name):
