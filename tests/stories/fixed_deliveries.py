@@ -214,4 +214,12 @@ STORIES = {
         setup=Setup.NOTIFY,
         seed=300048,
     ),
+    "crash_repeats_a_late_warning_during_the_next_outage": story(
+        Event(255.2, Kind.CRASH, "billing", 30.7),
+        Event(282.7, Kind.SERVE_STOPS, "first", 51.6),
+        Event(393.4, Kind.ALERTMANAGER_CRASHES, "", 57.7),
+        Event(400, Kind.CRASH, "billing", 66),
+        routes=Routes.OWN_FOR_TEAM,
+        seed=300181,
+    ),
 }

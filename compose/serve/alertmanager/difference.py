@@ -225,7 +225,11 @@ class _Difference:
         """An end that comes late must not arrive during the subject's next outage."""
         member = self._incident.members[post.member]
         is_just_decided = abs(self._now - (post.resolved_at or 0.0)) < JUST_DECIDED_SECONDS
-        if is_just_decided or not member.has_left or isinstance(self._health(post), Good):
+        if is_just_decided or not member.has_left:
+            return True
+        if member.record.definition.is_notice and not self._holdings.is_held(post):
+            return not self._present.has_outage(member.record.job)  # It would be sent again, and says "now over".
+        if isinstance(self._health(post), Good):
             return True
         if post.is_late and self._holdings.is_held(post):
             # Its end can say that the job has failed again, but only if that can be seen.
