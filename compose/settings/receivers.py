@@ -36,17 +36,6 @@ _MONTHS = (
     "january", "february", "march", "april", "may", "june",
     "july", "august", "september", "october", "november", "december",
 )  # fmt: skip
-_RANGES = {
-    # Alertmanager's week begins on Sunday, and a range cannot wrap around.
-    "weekdays": ({name: place for place, name in enumerate(_WEEKDAYS, 1)}, '"monday:friday" or saturday'),
-    "days_of_month": ({str(day): day for day in (*range(1, 32), *range(-31, 0))}, '"1:5" or -1, the last day'),
-    "months": (
-        {name: place for names in (_MONTHS, map(str, range(1, 13))) for place, name in enumerate(names, 1)},
-        '"april:june" or 12',
-    ),
-    "years": ({str(year): year for year in range(1970, 10_000)}, '"2027:2028" or 2027'),
-}
-"""For each list: the allowed values with their order, and examples."""
 
 
 def read_version(top: Section) -> AlertmanagerVersion:
@@ -198,7 +187,7 @@ def _raw(parent: Section, receiver: str, version: AlertmanagerVersion) -> Channe
 
 def _interval(section: Section) -> MuteInterval:
     times = tuple(_times(section))
-    ranges = {name: _ranges(section, name) for name in _RANGES}
+    ranges = {name: _ranges(section, name, *allowed) for name, allowed in _lists().items()}
     location = section.optional_text("location")
     section.finish()
     zones = available_timezones()
@@ -225,8 +214,21 @@ def _times(section: Section) -> Iterator[tuple[str, str]]:
         yield start, end
 
 
-def _ranges(section: Section, name: str) -> tuple[str, ...]:
-    order, examples = _RANGES[name]
+def _lists() -> dict[str, tuple[dict[str, int], str]]:
+    """Return each list's allowed values with their order, and examples. The years take a megabyte, so none is kept."""
+    return {
+        # Alertmanager's week begins on Sunday, and a range cannot wrap around.
+        "weekdays": ({name: place for place, name in enumerate(_WEEKDAYS, 1)}, '"monday:friday" or saturday'),
+        "days_of_month": ({str(day): day for day in (*range(1, 32), *range(-31, 0))}, '"1:5" or -1, the last day'),
+        "months": (
+            {name: place for names in (_MONTHS, map(str, range(1, 13))) for place, name in enumerate(names, 1)},
+            '"april:june" or 12',
+        ),
+        "years": ({str(year): year for year in range(1970, 10_000)}, '"2027:2028" or 2027'),
+    }
+
+
+def _ranges(section: Section, name: str, order: dict[str, int], examples: str) -> tuple[str, ...]:
     values = section.texts(name, ())
     for value in values:
         ends = value.lower().split(":")
