@@ -222,4 +222,11 @@ STORIES = {
         routes=Routes.OWN_FOR_TEAM,
         seed=300181,
     ),
+    "replaced_warning_about_the_quorum_names_the_new_server": story(
+        Event(167.8, Kind.LEADER_DIES, "", 63.9),
+        Event(237.3, Kind.STATE_LOST, "first", 85.4),
+        Event(322, Kind.SERVER_DIES, "server-3", 105.2),
+        routes=Routes.OWN_FOR_TEAM,
+        seed=300349,
+    ),
 }

@@ -10,6 +10,7 @@ import msgspec
 
 from alert_rules.alerts import SPECS, causes_first
 from alert_rules.notifications.routes import INCIDENT_INTERVAL_SECONDS
+from alert_rules.queries.dialect import CAUSED_BY
 from compose.alertmanager_api.api import ListedAlert, PostedAlert
 from compose.alertmanager_api.grouping import Fingerprint
 from compose.serve.alertmanager.inhibitors import VALID_SECONDS
@@ -22,10 +23,10 @@ from compose.serve.answering.silenced import moment
 from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.incident import Incident, Member, Post
 from compose.serve.incidents.news import has_failed_again
-from compose.serve.messages.fields import DOWN_AGAIN, Message, began_at, end_of, minute, name_of
+from compose.serve.messages.fields import DOWN_AGAIN, AlertEnd, Message, began_at, end_of, minute, name_of
 from compose.serve.messages.shared import Mentioned
 from compose.serve.messages.writer import AFFECTED_JOBS
-from telemetry.alerting.alerts import MANY_CLIENTS_DOWN, RETENTION_SECONDS
+from telemetry.alerting.alerts import AT_RISK, MANY_CLIENTS_DOWN, RETENTION_SECONDS
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import NAMES_MAX, AlertRecord, Ending
 from telemetry.alerting.thresholds import Thresholds
@@ -241,6 +242,10 @@ class AlertWriter:
         elif self.has_peer and is_of_process(record.key):  # Otherwise the peer's alert would read as a repeat.
             source = f" Reported by {message.name}."
             message = replace(message, cause=message.cause.removesuffix(source) + source)  # A stamp may have it.
+        if blamed := _earlier_servers(outgoing):
+            effect = f"Quorum at risk because of {blamed} (earlier alert only)"
+            end = None if outgoing.is_firing else AlertEnd(Ending.REPLACED.word, effect, Ending.REPLACED.explanation)
+            message = replace(message, effect=effect, cause="", end=end)
         if outgoing.is_firing:
             return message.as_late() if outgoing.is_late else message
         if message.end is None:
@@ -249,6 +254,14 @@ class AlertWriter:
         if outgoing.change == AGAIN:
             return replace(message, end=message.end._replace(outcome=f"{DOWN_AGAIN} {message.end.outcome}"))
         return message
+
+
+def _earlier_servers(outgoing: Outgoing) -> str:
+    """Return the servers of a replaced warning about the quorum. Its member's texts are about those of the new one."""
+    post, member = outgoing.post, outgoing.member
+    if post.is_firing or not member.is_open or member.record.definition is not AT_RISK:
+        return ""
+    return post.labels.get(CAUSED_BY, "").replace(",", ", ")
 
 
 def _silenced_names(outgoing: Outgoing, *, is_private: bool) -> str:
