@@ -15,15 +15,19 @@ class Case:
         self._record = verdict.record
         self.breach, self.subject, self.notification = finding.breach, finding.subject, finding.notification
         self.at, self.has_alertmanager = finding.at, verdict.record.has_alertmanager
-        self._texts = verdict.texts
+        self.since = finding.since
+        self._messages = verdict.record.received[finding.audience]
 
     def had(self, fact, start, end):
         """Return whether *fact* was true of anything between these times."""
         return bool(self._record.when(fact).within(start, end))
 
     def titles(self, start, end):
-        """Return the titles of the messages to the operators between these times."""
-        return [text.partition("\n")[0] for at, text in self._texts if start <= at <= end]
+        """Return the titles of the messages to the same audience between these times."""
+        return [text.partition("\n")[0] for text in self.texts(start, end)]
+
+    def texts(self, start, end):
+        return [message.text for message in self._messages if start <= message.at <= end]
 
 
 def late_page_that_is_inhibited_at_once_ends_a_turn_later(case):
@@ -41,7 +45,19 @@ def lost_state_splits_a_shared_incident(case):
     return case.had(Kind.STATE_LOST, case.at - 60, case.at) and 1 < len(titles) == len(set(titles))
 
 
-KNOWN_FAULTS = (late_page_that_is_inhibited_at_once_ends_a_turn_later, lost_state_splits_a_shared_incident)
+def job_that_ends_as_it_joins_is_called_over_twice(case):
+    """Its alert fires as "over" until its group has surely had a turn. Its end then causes the same message again."""
+    if not (case.breach is Breach.NO_NEWS and case.has_alertmanager and case.at - case.since < 60):
+        return False
+    before = "\n".join(case.texts(case.since - 120, case.since - 1))
+    return any(subject.name not in before for subject in case.notification.over if subject.name)
+
+
+KNOWN_FAULTS = (
+    late_page_that_is_inhibited_at_once_ends_a_turn_later,
+    lost_state_splits_a_shared_incident,
+    job_that_ends_as_it_joins_is_called_over_twice,
+)
 """The first one that fits explains a finding."""
 
 

@@ -32,6 +32,23 @@ STORIES = {
             Event(575.2, Kind.STATE_LOST, "first", 5.1),
         ),
     ),
+    known_faults.job_that_ends_as_it_joins_is_called_over_twice: Plan(
+        300314,
+        Setup.TWO_SERVES,
+        (
+            Event(40.5, Kind.CRASH, "search", 130.1),
+            Event(55.3, Kind.CRASH, "wiki", 135.3),
+            Event(58.1, Kind.CRASH, "gate", 160.6),
+            Event(120.9, Kind.STOP, "wiki", 239),
+            Event(123.3, Kind.SERVE_CRASHES, "first", 60.1),
+            Event(243.6, Kind.CRASH, "web", 78.2),
+            Event(244.3, Kind.CHECKS_FAIL, "gate", 79.7),
+            Event(248.1, Kind.CRASH, "encoder", 51.1),
+            Event(253, Kind.CRASH, "resizer", 106.9),
+            Event(287.9, Kind.STOP, "encoder", 72),
+        ),
+        Routes.GENERATED,
+    ),
 }
 
 
