@@ -53,10 +53,20 @@ def job_that_ends_as_it_joins_is_called_over_twice(case):
     return any(subject.name not in before for subject in case.notification.over if subject.name)
 
 
+def update_lists_a_job_as_over_and_failing_again(case):
+    """Alertmanager has restarted just before the job's end, so that end follows a late alert, and can meet a relapse."""
+    if case.breach is not Breach.FALSE_OVER or case.notification.is_end:
+        return False
+    is_marked = any(f"{case.subject.name} (failing again)" in text for text in case.texts(case.at, case.at))
+    restarts = (Kind.ALERTMANAGER_STOPS, Kind.ALERTMANAGER_CRASHES)
+    return is_marked and any(case.had(kind, case.at - 120, case.at) for kind in restarts)
+
+
 KNOWN_FAULTS = (
     late_page_that_is_inhibited_at_once_ends_a_turn_later,
     lost_state_splits_a_shared_incident,
     job_that_ends_as_it_joins_is_called_over_twice,
+    update_lists_a_job_as_over_and_failing_again,
 )
 """The first one that fits explains a finding."""
 

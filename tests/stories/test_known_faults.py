@@ -49,6 +49,20 @@ STORIES = {
         ),
         Routes.GENERATED,
     ),
+    known_faults.update_lists_a_job_as_over_and_failing_again: Plan(
+        300440,
+        Setup.TWO_SERVES,
+        (
+            Event(45.8, Kind.CRASH, "wiki", 462.4),
+            Event(54.6, Kind.CHECKS_FAIL, "gate", 659.7),
+            Event(156.1, Kind.CRASH, "db", 297.5),
+            Event(399.7, Kind.CRASH, "admin", 197.3),
+            Event(406.7, Kind.CRASH, "billing", 307.6),
+            Event(635.8, Kind.ALERTMANAGER_STOPS, "", 3.4),
+            Event(636.1, Kind.CHECKS_FAIL, "admin", 78.2),
+        ),
+        Routes.OWN_FOR_TEAM,
+    ),
 }
 
 
