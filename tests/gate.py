@@ -47,6 +47,7 @@ class Step(NamedTuple):
     """*command* has the arguments for make. The step fails if it takes longer than *minutes*.
 
     A step waits for the earlier steps to end. It does not wait for the steps that *beside* lists.
+    A step that *is_idle* gets only the processor time that the others leave, so it must not depend on a clock.
     """
 
     part: str
@@ -54,6 +55,7 @@ class Step(NamedTuple):
     minutes: float
     command: str
     beside: str = ""
+    is_idle: bool = False
 
 
 class Result(msgspec.Struct):
@@ -81,18 +83,20 @@ _FIVE_SERVERS = "kill-follower kill-majority-with-leader cut-minority"
 _WITHOUT_SERVE = "kill-leader kill-majority cut-all kill-client scrapes-cut"
 _BOTH_PAGES = "job-down kill-majority"
 STEPS = (
-    Step("faults", "with-serve", 28, _drill(_WITH_SERVE)),
-    Step("faults", "five-servers", 12, _drill(_FIVE_SERVERS, "--servers 5")),
-    Step("faults", "without-serve", 10, _drill(_WITHOUT_SERVE, "--servers 3 --without-serve")),
+    Step("code", "fixed-stories", 55, "stories-fixed", is_idle=True),
+    Step("faults", "with-serve", 28, _drill(_WITH_SERVE), beside="fixed-stories"),
+    Step("faults", "five-servers", 12, _drill(_FIVE_SERVERS, "--servers 5"), beside="fixed-stories"),
+    Step("faults", "without-serve", 10, _drill(_WITHOUT_SERVE, "--servers 3 --without-serve"), beside="fixed-stories"),
     Step(
         "faults",
         "quorum",
         10,
         "quorum-proof AGENTS=nomad SEED={seed} ARGS='--states 10 --recoveries lost-3 --restarts'",
+        beside="fixed-stories",
     ),
-    Step("faults", "stops", 5, "stop-proof SEED={seed} STATES=5"),
-    # These two need the whole machine: one times the start of `serve`, and load raises real alerts in the other.
-    Step("installs", "standalone", 10, "install-standalone"),
+    Step("faults", "stops", 5, "stop-proof SEED={seed} STATES=5", beside="fixed-stories"),
+    Step("installs", "standalone", 10, "install-standalone", beside="fixed-stories"),
+    # It needs the whole machine, because load raises real alerts in it.
     Step("installs", "compose-up", 15, "compose-up"),
     Step("random", "random", 51, "needs-firewall drill-random SEED={seed} ARGS='--out {out}'"),
     # The random drill has a network of its own, and leaves enough CPU for the mixin, which mostly waits, and one light step.
@@ -105,11 +109,11 @@ STEPS = (
         _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics"),
         beside="random mixin",
     ),
+    Step("installs", "clusters", 15, "install-clusters", beside="random mixin"),
+    Step("installs", "exposure", 10, "install-exposure", beside="random mixin"),
     # It has a network of its own too. It takes the place of the mixin, which has ended by now, and so adds no time.
     Step("others", "busy", 12, "busy SEED={seed}", beside="random"),
     Step("installs", "existing", 10, "install-existing ARGS='--source wheel'", beside="random busy"),
-    Step("installs", "clusters", 15, "install-clusters", beside="random busy"),
-    Step("installs", "exposure", 10, "install-exposure", beside="random busy"),
     Step("installs", "from-last-release", 15, "install-upgrade", beside="random busy"),
     Step(
         "installs",
@@ -118,8 +122,8 @@ STEPS = (
         "install-deploy DRIVERS=docker AGENTS=nomad ARGS='--parts pages'",
         beside="random busy",
     ),
-    Step("code", "upgrade", 20, "upgrade", beside="deploy"),
-    Step("code", "stories", 23, "stories SEED={seed} MINUTES=20"),
+    Step("code", "stories", 23, "stories SEED={seed} MINUTES=20", beside="deploy"),
+    Step("code", "upgrade", 20, "upgrade", beside="stories deploy"),
     Step("code", "sim", 7, "sim ARGS='--first {seed}'", beside="stories"),
     Step(
         "code",
@@ -129,7 +133,6 @@ STEPS = (
         beside="stories",
     ),
     Step("code", "properties", 20, "properties SEED={seed} SEEDS=60", beside="stories"),
-    Step("code", "fixed-stories", 20, "stories-fixed", beside="stories"),
 )
 
 
@@ -163,7 +166,7 @@ class Run:
 
         command = step.command.format(seed=seed, out=self.folder)
         print(f"{step.name}: make {command}\n  its output is in {self.log}", flush=True)
-        self.process = _start_make(command, self.log)
+        self.process = _start_make(command, self.log, is_idle=step.is_idle)
 
     def is_over(self):
         return self.process.poll() is not None or time.monotonic() >= self.deadline
@@ -207,11 +210,14 @@ def run_steps(steps, seed, minutes):
         _stop([run.process for run in running])
 
 
-def _start_make(command, log):
+def _start_make(command, log, *, is_idle):
     # Variables of `make gate` must not change what a step proves.
     env = {name: value for name, value in os.environ.items() if name not in {"MAKEFLAGS", "ONLY", "ARGS", "FROM"}}
     env["PYTHONUNBUFFERED"] = "1"
     words = ["make", "--no-print-directory", *shlex.split(command)]
+    if is_idle:
+        # Linux first shares the processors among sessions, and each step has its own.
+        words = ["sh", "-c", 'echo 19 >/proc/self/autogroup; exec chrt --idle 0 "$@"', "idle", *words]
     with log.open("w") as out:
         return subprocess.Popen(
             words, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True

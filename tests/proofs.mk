@@ -50,7 +50,7 @@ stories: $(TESTS) ## Seeded stories of a busy cluster, judged by what a person r
 	@$(BIN)/python -m tests.stories.run --seed $(SEED) --minutes $(MINUTES)
 
 stories-fixed: $(TESTS) ## The stories that CI leaves out: those of fixed and planted faults, and two rounds of seeds.
-	@$(BIN)/pytest -rs -n 2 --timeout 900 -m proof tests/stories $(ARGS)
+	@$(BIN)/pytest -rs -n 2 --timeout 3000 -m proof tests/stories $(ARGS)
 
 stories-planted: MINUTES := 2
 stories-planted: $(TESTS) ## The stories find each planted fault within two minutes. SEED=7 MINUTES=2 ONLY=no_page_rings

@@ -102,6 +102,13 @@ def test_light_steps_run_beside_the_long_one_in_turn_and_the_next_step_waits_for
     assert (0, ["ok"] * 4) == (code, [outcome for outcome, _ in rows])
 
 
+def test_only_an_idle_step_yields_the_processor(run):
+    Path("Makefile").write_text("policy:\n\t@chrt -p $$$$ | grep -o 'SCHED_[A-Z]*'\n")
+    steps = [gate.Step("all", "idle", 1, "policy", is_idle=True), gate.Step("all", "usual", 1, "policy")]
+
+    assert ["SCHED_IDLE", "SCHED_OTHER"] == [result.details for _, result in gate.run_steps(steps, 1, 10)]
+
+
 def test_the_total_counts_no_minute_twice():
     steps = [("long", 40, ""), ("light", 10, "long"), ("later", 35, "long"), ("alone", 5, "")]
     results = {gate.Step("all", name, 1, name, beside): gate.Result(minutes=took) for name, took, beside in steps}
