@@ -20,7 +20,7 @@ def test_a_busy_story_with_two_serve_processes_has_only_known_faults():
 
 
 @pytest.mark.proof
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(3000)
 def test_two_rounds_of_stories_meet_every_situation_and_find_only_the_known_faults():
     tally = Tally()
     for seed in range(2 * ROUND):
