@@ -22,6 +22,10 @@ class Case:
         """Return whether *fact* was true of anything between these times."""
         return bool(self._record.when(fact).within(start, end))
 
+    def had_restart(self, start, end):
+        """Return whether Alertmanager was away between these times."""
+        return self.had(Kind.ALERTMANAGER_STOPS, start, end) or self.had(Kind.ALERTMANAGER_CRASHES, start, end)
+
     def titles(self, start, end):
         """Return the titles of the messages to the same audience between these times."""
         return [text.partition("\n")[0] for text in self.texts(start, end)]
@@ -58,8 +62,14 @@ def update_lists_a_job_as_over_and_failing_again(case):
     if case.breach is not Breach.FALSE_OVER or case.notification.is_end:
         return False
     is_marked = any(f"{case.subject.name} (failing again)" in text for text in case.texts(case.at, case.at))
-    restarts = (Kind.ALERTMANAGER_STOPS, Kind.ALERTMANAGER_CRASHES)
-    return is_marked and any(case.had(kind, case.at - 120, case.at) for kind in restarts)
+    return is_marked and case.had_restart(case.at - 120, case.at)
+
+
+def restart_just_after_an_end_repeats_the_update(case):
+    """The new Alertmanager gets the ended jobs as alerts that are "over". Their ends cause the same message again."""
+    if not (case.breach is Breach.NO_NEWS and case.notification.over and case.at - case.since < 60):
+        return False
+    return case.had_restart(case.since - 60, case.since)
 
 
 KNOWN_FAULTS = (
@@ -67,6 +77,7 @@ KNOWN_FAULTS = (
     lost_state_splits_a_shared_incident,
     job_that_ends_as_it_joins_is_called_over_twice,
     update_lists_a_job_as_over_and_failing_again,
+    restart_just_after_an_end_repeats_the_update,
 )
 """The first one that fits explains a finding."""
 

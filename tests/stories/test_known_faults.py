@@ -63,6 +63,17 @@ STORIES = {
         ),
         Routes.OWN_FOR_TEAM,
     ),
+    known_faults.restart_just_after_an_end_repeats_the_update: Plan(
+        300181,
+        Setup.ONE_SERVE,
+        (
+            Event(36.4, Kind.CHECKS_FAIL, "gate", 197.9),
+            Event(40.4, Kind.CRASH, "wiki", 526.3),
+            Event(42.8, Kind.CRASH, "mail", 252.4),
+            Event(393.4, Kind.ALERTMANAGER_CRASHES, "", 57.7),
+        ),
+        Routes.OWN_FOR_TEAM,
+    ),
 }
 
 
