@@ -74,8 +74,10 @@ class Machine:
         os.chown(folder / "home", NOBODY, NOBODY)
 
     def start_nomad(self):
+        """Nomad reports an uptime that begins now, as after a real boot."""
+        boot = ["unshare", "--time", f"--boottime=-{int(time.clock_gettime(time.CLOCK_BOOTTIME))}", "--fork"]
         command = [self.nomad, "agent", "-config", self.folder / "agent.hcl", "-data-dir", self.folder / "data"]
-        self.processes["nomad"] = psutil.Popen(command, stdout=subprocess.DEVNULL)
+        self.processes["nomad"] = psutil.Popen([*boot, *command], stdout=subprocess.DEVNULL)
 
     def start_serve(self):
         command = manual_commands("Watch a real Nomad", "README.md")[-1].replace(
