@@ -88,6 +88,8 @@ class ClusterEvidence:
     """
 
     names: Mapping[str, str] = field(default_factory=dict)
+    versions: Mapping[str, str] = field(default_factory=dict)
+    """The Nomad version of each client."""
     ready: tuple[str, ...] = ()
     lost: Mapping[str, Cause] = field(default_factory=dict)
     """Recently lost clients, including those that have returned."""

@@ -269,6 +269,7 @@ class ClientEvaluator:
         evidence.disconnected = [client.node_id for client in nodes.clients if client.status == "disconnected"]
         evidence.with_new_id = set(with_new_id(self.known, nodes.clients))
         evidence.names = {client.node_id: client.name for client in nodes.clients}
+        evidence.versions = {client.node_id: client.version for client in nodes.clients}
         evidence.drivers = {(node, driver) for _, node, driver, _ in nodes.unhealthy_drivers}
 
     def _doubt_reported(self, now: float) -> None:

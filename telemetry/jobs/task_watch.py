@@ -1,13 +1,15 @@
 """Confirms with a client's own measurements that the tasks of an allocation keep running. Pure.
 
 On an overloaded cluster, task updates reach the servers late, and they list a task in a crash loop as running. The client
-measures only the tasks that run. Its host shows the interval, but is also measured for each new allocation, so only the
-longest gap counts. Source: Nomad 1.11.3.
+measures only the tasks that run, at an interval that no API tells. So a task has ended if others were measured twice since.
+
+A new client also says whether any task of the allocation runs, so the other tasks of the allocation are enough. An older
+one does not, so its host is used too. That can delay an end: a busy client measures its host more often than its tasks.
 """
 
 import math
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
@@ -16,6 +18,7 @@ import msgspec
 from telemetry.alerting.health import RECOVERED_SECONDS
 from telemetry.jobs.observations.allocation import ObservedAllocation
 from telemetry.nomad.job_bodies import NANOSECONDS
+from telemetry.shared.nomad_version import ordered
 
 WATCH_SECONDS = 20.0
 """Less than a recovery takes, so that the watch does not delay one that is reported in time."""
@@ -25,6 +28,13 @@ DOUBT_SECONDS = 360.0
 """After this long without a task that has ended, the servers are believed. A driver can stop measuring a task that runs."""
 LATE_SECONDS = 2.0
 """A task's measurement can be this much later than its interval. Docker needs a second or two for one."""
+_TELLS_ENDS_FROM = "1.11.3"
+"""The oldest version on which `AllocationStats.Timestamp` is known to leave out the tasks that have ended."""
+
+
+def tells_ends(version: str) -> bool:
+    """Return whether the statistics of a client show that no task of an allocation runs. False for an unknown version."""
+    return ordered(version) >= ordered(_TELLS_ENDS_FROM)
 
 
 class RecoveringAllocation(NamedTuple):
@@ -60,7 +70,7 @@ class AllocationStats(msgspec.Struct, frozen=True):
     """The body of /v1/client/allocation/ID/stats. *Tasks* keeps the last measurement of a task that has ended."""
 
     Timestamp: int = 0
-    """The latest measurement of a task that runs, or 0 if none does."""
+    """The latest measurement of a task that runs, or 0 if none does. See `tells_ends`."""
     Tasks: Mapping[str, Measured] | None = None
 
 
@@ -101,6 +111,10 @@ class TaskWatch:
     left_seconds: float = WATCH_SECONDS
     is_running: bool = False
     is_measured: bool = False
+    measured_at: dict[str, float] = field(default_factory=dict)
+    """The last measurement of each task, on the client's clock."""
+    due_since: float = 0.0
+    """The latest measurement that another one of the same task has followed. Each task that runs was measured after it."""
 
     @property
     def is_confirmed(self) -> bool:
@@ -110,8 +124,10 @@ class TaskWatch:
     def record(
         self, allocation: RecoveringAllocation, stats: AllocationStats | None, due_since: float, now: float
     ) -> None:
-        """Take the client's answer, or None without one. *due_since* is that of its `HostRounds`."""
-        sign = None if stats is None else self._sign(allocation, stats, due_since)
+        """Take the client's answer, or None without one. *due_since* is that of its `HostRounds`, or 0 if it `tells_ends`."""
+        if stats is not None:
+            self._note_rounds(stats)
+        sign = None if stats is None else self._sign(allocation, stats, max(due_since, self.due_since))
         if sign is _Sign.RUNS and self.is_running:
             self.left_seconds -= min(now - self.asked_at, STEP_SECONDS_MAX)
         if sign in {_Sign.OVERDUE, _Sign.ENDED}:
@@ -121,6 +137,12 @@ class TaskWatch:
         self.is_running = sign is _Sign.RUNS
         self.is_measured = self.is_measured or bool(stats and stats.Tasks)
         self.asked_at = now
+
+    def _note_rounds(self, stats: AllocationStats) -> None:
+        for name, measured in (stats.Tasks or {}).items():
+            at, before = measured.Timestamp / NANOSECONDS, self.measured_at.get(name, 0.0)
+            if at > before:
+                self.due_since, self.measured_at[name] = max(self.due_since, before), at
 
     def _sign(self, allocation: RecoveringAllocation, stats: AllocationStats, due_since: float) -> _Sign:
         tasks = stats.Tasks or {}

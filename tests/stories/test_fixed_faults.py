@@ -9,6 +9,7 @@ from tests.stories.known_faults import new_findings
 from tests.stories.sampling import sampled
 from tests.stories.shrinking import narration
 from tests.stories.story import tell
+from tests.telemetry.recovery import network
 
 
 @pytest.mark.parametrize("name", sampled(STORIES))
@@ -114,6 +115,16 @@ def test_a_process_without_state_does_not_blame_a_client_that_is_back(setup, fau
     verdict = tell(story(setup, *events, until=430))
 
     assert [] == [narration(verdict, finding) for finding in verdict.findings]
+
+
+@pytest.mark.slow
+def test_a_page_ends_in_time_on_a_busy_client_with_a_long_collection_interval(monkeypatch):
+    monkeypatch.setattr(network, "COLLECTION_SECONDS", 30)
+
+    verdict = tell(story(Setup.NOTIFY, WIKI_FAILS, until=300))
+
+    assert [] == [narration(verdict, finding) for finding in verdict.findings]
+    assert any(text.startswith("RESOLVED: shop/wiki") and at < 200 for at, text in verdict.texts)
 
 
 @pytest.mark.slow

@@ -6,7 +6,7 @@ from http import HTTPStatus
 from urllib.parse import quote
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed
-from telemetry.jobs.task_watch import AllocationStats, HostRounds, Measured, RecoveringAllocation, TaskWatch
+from telemetry.jobs.task_watch import AllocationStats, HostRounds, Measured, RecoveringAllocation, TaskWatch, tells_ends
 from telemetry.nomad.job_bodies import NANOSECONDS
 from telemetry.nomad.reader import Reader
 from telemetry.scrape.description import Target
@@ -60,7 +60,8 @@ class TaskProbe:
         return ROUND_SECONDS
 
     def _watch(self, server: Target, allocations: list[RecoveringAllocation]) -> None:
-        nodes = sorted({allocation.node for allocation in allocations})
+        versions = self._reading.region_state.evidence.versions
+        nodes = sorted({each.node for each in allocations if not tells_ends(versions.get(each.node, ""))})
         with ThreadPoolExecutor(_THREADS) as pool:
             # The hosts come first, so that a slow answer cannot make a task look overdue.
             hosts = list(pool.map(partial(self._host_of, server), nodes))
@@ -72,7 +73,8 @@ class TaskProbe:
                 rounds.record(host.Timestamp / NANOSECONDS, now)
         for allocation, stats in zip(allocations, answers, strict=True):
             watch = self._watches.setdefault(_key(allocation), TaskWatch(asked_at=now, doubted_at=now))
-            watch.record(allocation, stats, self._hosts[allocation.node].due_since, now)
+            due_since = self._hosts[allocation.node].due_since if allocation.node in nodes else 0.0
+            watch.record(allocation, stats, due_since, now)
 
     def _host_of(self, server: Target, node: str) -> Measured | None:
         return self._ask(server, node, "/v1/client/stats", Measured, {"node_id": node})

@@ -20,6 +20,8 @@ from telemetry.watching.polling import job_reader
 
 CONSUL = "192.0.2.100:8500"
 NAMESPACES = ("default", "shop")
+COLLECTION_SECONDS = 1
+"""How often a client measures its tasks. It measures its host at each request, like a busy one."""
 PATHS = {
     "agent": ("/v1/agent/self",),
     "operator": ("/v1/operator/",),
@@ -429,6 +431,7 @@ def _node(client):
         "Address": client.host,
         "Datacenter": client.zone,
         "NodePool": client.pool,
+        "Version": "1.11.3",
         "Status": client.status,
         "SchedulingEligibility": "eligible" if client.is_eligible else "ineligible",
         "Drain": bool(drain),
@@ -456,7 +459,8 @@ def _task_stats(allocation, now):
     if not (allocation.client.is_up and allocation.client.is_reporting):
         return _NO_PATH
     started = {name: state for name, state in allocation.tasks.items() if state["StartedAt"]}
-    running = {name: int(now * 1e9) for name, state in started.items() if state["State"] == "running"}
+    measured_at = now - now % COLLECTION_SECONDS
+    running = {name: int(measured_at * 1e9) for name, state in started.items() if state["State"] == "running"}
     measured = {name: state["Events"][-1]["Time"] for name, state in started.items()} | running
     tasks = {name: {"Timestamp": at} for name, at in measured.items()}
     return 200, {"Tasks": tasks, "Timestamp": max(running.values(), default=0)}
