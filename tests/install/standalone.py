@@ -184,7 +184,7 @@ def prove(machine, phone):
     assert ["CRITICAL: Nomad is not running on nuc", "RESOLVED: Nomad has a leader again"] == titles
     status = Path(f"/proc/{machine.processes['serve'].pid}/status").read_text()
     megabytes = int(re.search(r"VmHWM:\s+(\d+)", status)[1]) * 1024 / 1e6
-    assert megabytes <= 120
+    assert megabytes <= 120, f"serve has needed {megabytes:.1f} MB"
 
     print("The machine reboots with `serve`, which starts before Nomad.", flush=True)
     machine.switch_off("serve", "nomad")
