@@ -1,14 +1,11 @@
-"""Parses PromQL into a tree. No other module uses promql_parser.
-
-The parser is loaded at its first use: it takes 3 MB, and `serve` needs it only to show a runbook.
-"""
+"""Parses PromQL into a tree. No other module uses promql_parser."""
 
 import json
 import re
 from dataclasses import replace
 from functools import lru_cache
 
-lazy import promql_parser as pp
+import promql_parser as pp
 
 from alert_rules.queries.tree import (
     GRAFANA_DURATIONS,
@@ -24,6 +21,9 @@ from alert_rules.queries.tree import (
     Text,
 )
 
+# Pairs, because the parser's enumerations are not hashable.
+_OPERATORS = ((pp.MatchOp.Equal, "="), (pp.MatchOp.NotEqual, "!="), (pp.MatchOp.Re, "=~"), (pp.MatchOp.NotRe, "!~"))
+_GROUPS = ((pp.VectorMatchCardinality.ManyToOne, "group_left"), (pp.VectorMatchCardinality.OneToMany, "group_right"))
 _DURATIONS = {name: f"{seconds:.0f}s" for seconds, name in GRAFANA_DURATIONS.items()}
 _COMMENT_STRING_OR_VARIABLE = re.compile(r"""#.*|"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|`[^`]*`|\$__\w+""")
 
@@ -87,10 +87,8 @@ def _node(tree: pp.Expr) -> Node:
 def _selector(tree: pp.VectorSelector, window: float | None) -> Selector:
     if tree.matchers.or_matchers:
         raise ValueError(f"Outrider does not support `or` between matchers: {tree}")
-    # Pairs, because the parser's enumerations are not hashable.
-    signs = ((pp.MatchOp.Equal, "="), (pp.MatchOp.NotEqual, "!="), (pp.MatchOp.Re, "=~"), (pp.MatchOp.NotRe, "!~"))
     matchers = tuple(
-        Matcher(each.name, next(sign for kind, sign in signs if kind == each.op), each.value)
+        Matcher(each.name, next(sign for kind, sign in _OPERATORS if kind == each.op), each.value)
         for each in tree.matchers.matchers
     )
     return Selector(tree.name or "", matchers, window, *_shift(tree))
@@ -114,12 +112,11 @@ def _modified(plain: Binary, tree: pp.BinaryExpr) -> Binary:
     if (modifier.fill_values.lhs, modifier.fill_values.rhs) != (None, None):
         raise ValueError(f"Outrider does not support `fill`: {tree}")
     matching = modifier.matching
-    groups = ((pp.VectorMatchCardinality.ManyToOne, "group_left"), (pp.VectorMatchCardinality.OneToMany, "group_right"))
     return replace(
         plain,
         matching="" if matching is None else "on" if matching.type == pp.LabelModifierType.Include else "ignoring",
         labels=() if matching is None else tuple(matching.labels),
-        group=next((word for kind, word in groups if kind == modifier.card), ""),
+        group=next((word for kind, word in _GROUPS if kind == modifier.card), ""),
         included=tuple(modifier.group_labels or ()),
         returns_bool=bool(modifier.return_bool),
     )

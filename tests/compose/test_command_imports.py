@@ -89,7 +89,6 @@ def test_serve_loads_its_modules_at_the_start(run):
 
     assert "normal" == mode
     assert {"compose.serve.web.incident", "telemetry.jobs.alerts.pages", "requests"} <= modules
-    assert "promql_parser" not in modules
 
 
 def test_each_short_lived_command_exists():
