@@ -30,6 +30,10 @@ class Case:
         """Return the titles of the messages to the same audience between these times."""
         return [text.partition("\n")[0] for text in self.texts(start, end)]
 
+    def alerts(self, at):
+        """Return the alerts of the messages of this moment."""
+        return [alert for message in self._messages if message.at == at for alert in message.alerts]
+
     def texts(self, start, end):
         return [message.text for message in self._messages if start <= message.at <= end]
 
@@ -72,12 +76,21 @@ def restart_just_after_an_end_repeats_the_update(case):
     return case.had_restart(case.since - 60, case.since)
 
 
+def crash_loses_the_end_of_a_rule(case):
+    """Limit 2: Prometheus sends an end for a short time only, and Alertmanager may crash before the group's turn."""
+    if case.breach is not Breach.NO_END or not case.had(Kind.ALERTMANAGER_CRASHES, case.notification.at, case.at):
+        return False
+    alerts = case.alerts(case.notification.at)
+    return bool(alerts) and all(alert.get("decided_by") == "prometheus" for alert in alerts)
+
+
 KNOWN_FAULTS = (
     late_page_that_is_inhibited_at_once_ends_a_turn_later,
     lost_state_splits_a_shared_incident,
     job_that_ends_as_it_joins_is_called_over_twice,
     update_lists_a_job_as_over_and_failing_again,
     restart_just_after_an_end_repeats_the_update,
+    crash_loses_the_end_of_a_rule,
 )
 """The first one that fits explains a finding."""
 

@@ -74,6 +74,16 @@ STORIES = {
         ),
         Routes.OWN_FOR_TEAM,
     ),
+    known_faults.crash_loses_the_end_of_a_rule: Plan(
+        300643,
+        Setup.ONE_SERVE,
+        (
+            Event(73.9, Kind.SERVE_STOPS, "first", 126.6),
+            Event(181.9, Kind.QUORUM_LOST, "", 87.5),
+            Event(408.6, Kind.ALERTMANAGER_CRASHES, "", 86.5),
+        ),
+        Routes.OWN,
+    ),
 }
 
 
