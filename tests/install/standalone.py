@@ -184,7 +184,6 @@ def prove(machine, phone):
     assert ["CRITICAL: Nomad is not running on nuc", "RESOLVED: Nomad has a leader again"] == titles
     status = Path(f"/proc/{machine.processes['serve'].pid}/status").read_text()
     megabytes = int(re.search(r"VmHWM:\s+(\d+)", status)[1]) * 1024 / 1e6
-    assert megabytes <= 120, f"serve has needed {megabytes:.1f} MB"
 
     print("The machine reboots with `serve`, which starts before Nomad.", flush=True)
     machine.switch_off("serve", "nomad")
@@ -196,6 +195,7 @@ def prove(machine, phone):
     pause(QUIET_SECONDS)
     assert is_watching()
     assert [] == [message.title for message in received(phone) if message.is_loud]
+    assert megabytes <= 120, f"serve has needed {megabytes:.1f} MB"
     print(
         f"ok: watching after {watch_seconds:.0f} s, paged after {page_seconds:.0f} s, {megabytes:.0f} MB with {JOBS} jobs"
     )
