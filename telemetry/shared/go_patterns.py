@@ -2,10 +2,7 @@
 
 from typing import Any
 
-import re2
-
-_OPTIONS = re2.Options()
-_OPTIONS.log_errors = False
+lazy import re2  # It costs 3 MB, and `serve --notify` seldom needs it.
 
 
 class InvalidPattern(ValueError):
@@ -14,8 +11,10 @@ class InvalidPattern(ValueError):
 
 def go_pattern(pattern: str) -> Any:
     """Return the compiled *pattern*, which has the methods of `re.Pattern`. Raises InvalidPattern."""
+    options = re2.Options()
+    options.log_errors = False
     try:
-        return re2.compile(_as_utf8(pattern), _OPTIONS)
+        return re2.compile(_as_utf8(pattern), options)
     except re2.error as error:
         problem = error.args[0].decode(errors="replace").partition(":")[0]
         raise InvalidPattern(

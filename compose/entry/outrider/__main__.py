@@ -23,7 +23,7 @@ SHORT_LIVED = frozenset(
 """The commands that load a module only when they use it. Imports are most of their time.
 
 Every other command loads its modules at the start. In `serve`, a late import would delay a page, and could load the files
-of a newer release after an upgrade.
+of a newer release after an upgrade. Only the library re2 waits for its first use.
 """
 _GC_OBJECTS = 500_000
 """The number of new objects that triggers a garbage collection in those commands. Their imports create fewer."""
