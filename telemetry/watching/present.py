@@ -53,6 +53,7 @@ class Present:
         self._visibility = region_state.visibility
         self._sees_jobs = sees_jobs(region_state, now)
         self._doubted = doubted
+        self._started_at = region_state.started_at
 
     @property
     def open_records(self) -> Collection[AlertRecord]:
@@ -91,6 +92,10 @@ class Present:
         latest = self.open_record(record.key)
         has_later_alert = latest is not None and 0 < record.ended_at < latest.opened_at
         return has_later_alert or self.health(record) is BAD
+
+    def may_have_ended_earlier(self, record: AlertRecord) -> bool:
+        """Return whether *record* has ended just after the start of this process, which then has not seen the recovery."""
+        return 0 <= record.ended_at - self._started_at < GAP_SECONDS
 
     def may_page_again(self, record: AlertRecord) -> bool:
         """Return whether a page that another process has ended is due again. A new outage first has its usual wait."""

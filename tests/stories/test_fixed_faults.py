@@ -135,3 +135,25 @@ def test_a_restart_posts_no_old_end_into_the_group_of_a_fall_back():
 
     assert [] == verdict.findings
     assert 1 == narration(verdict).count("RESOLVED: Nomad has a leader again")
+
+
+def _serves_stop(at, seconds):
+    return tuple(Event(at, Kind.SERVE_STOPS, name, seconds) for name in ("first", "second"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("stops", "lost_again_at", "pages"),
+    [(_serves_stop(110, 18), 137, 2), (_serves_stop(50, 55), 130, 2), ((), 120, 1)],
+    ids=["serve has missed the recovery", "the fall-back delays the end", "the leader lasts for seconds"],
+)
+def test_a_second_loss_of_the_quorum_pages_while_the_first_page_is_open(stops, lost_again_at, pages):
+    losses = (Event(30, Kind.QUORUM_LOST, "", 85), Event(lost_again_at, Kind.QUORUM_LOST, "", 60))
+
+    verdict = tell(fixed_deliveries.story(*losses, *stops, setup=Setup.TWO_SERVES))
+
+    during = [text.partition(":")[0] for at, text in verdict.texts if lost_again_at < at < lost_again_at + 60]
+    afterwards = [text.partition("\n")[0] for at, text in verdict.texts if at > lost_again_at + 60]
+    assert ["CRITICAL"] * (pages - 1) == during
+    assert ["RESOLVED: Nomad has a leader again"] * pages == afterwards
+    assert [] == verdict.findings

@@ -41,6 +41,10 @@ def _firing_posts(incident: Incident) -> dict[MemberId, list[Post]]:
     return firing
 
 
+def _is_about(post: Post, record: AlertRecord) -> bool:
+    return post.posted_at >= record.opened_at or post.labels.get(INCIDENT) == record.incident
+
+
 @dataclass(slots=True)
 class AlertChanges:
     """How the alerts of one incident differ from those that it should have."""
@@ -84,6 +88,8 @@ class Wanted:
                 self._take_leave(changes, (incident, member), posts)
             elif kept := self._end_obsolete(changes, member, posts):
                 staying += kept
+                if self._is_new_outage(member, kept):
+                    lacking.append(member)
             else:
                 lacking.append(member)
         self._add_alerts(changes, incident, lacking, staying)
@@ -120,6 +126,15 @@ class Wanted:
         for post in posts:
             (changes.ended if self._is_obsolete(post, member) else kept).append(post)
         return kept
+
+    def _is_new_outage(self, member: Member, posts: Sequence[Post]) -> bool:
+        """Return whether the region needs a page beside *posts*. They stay, because their end would say that it works."""
+        record = member.record
+        last = self.present.ended_record(record.key) if record.alert in OUTAGE and member.is_open else None
+        if last is None or any(_is_about(post, record) for post in posts):
+            return False
+        has_lasted = record.opened_at - last.ended_at >= self._usual_wait_seconds(record.alert)
+        return has_lasted or self.present.may_have_ended_earlier(last)
 
     def _replacements(self, changes: AlertChanges) -> list[tuple[Post, Post]]:
         successors = {post.member: post for post in changes.new if post.is_firing and not post.is_unheard}
@@ -243,16 +258,19 @@ class Wanted:
         return all(news.good_seconds_of(member, self.present) >= self._end_wait_seconds(post) for post in listed)
 
     def _end_wait_seconds(self, post: Post) -> float:
-        """An alert that inhibits alerts of Prometheus must last until Prometheus has seen the recovery too."""
-        alert = post.labels.get("alertname", "")
-        rule, times = self.messages.rules.get(alert), self.messages.settings.times
+        alert, times = post.labels.get("alertname", ""), self.messages.settings.times
         has_fallback = bool(self.others.fallbacks_of(post.labels))
         # The group of a warning may be about to send it for the first time.
         is_fresh = self.present.now - post.posted_at < times.group_interval_seconds
         is_unsent = post.is_unheard or (is_fresh and post.labels.get("severity") != Severity.CRITICAL.value)
-        if rule is None or (is_unsent and not has_fallback):
+        if alert not in self.messages.rules or (is_unsent and not has_fallback):
             return 0.0
-        lag = times.delay_seconds + times.scrape_interval_seconds + 2 * times.evaluation_interval_seconds
-        wait = max(rule.keep_firing_seconds, lag if alert in INHIBITING else 0.0)
+        wait = self._usual_wait_seconds(alert)
         # The fall-back's own `keep_firing_for` begins only when Prometheus has seen the recovery.
         return max(FALLBACK_SECONDS, 2 * wait) if has_fallback else wait
+
+    def _usual_wait_seconds(self, alert: str) -> float:
+        """An alert that inhibits alerts of Prometheus must last until Prometheus has seen the recovery too."""
+        times = self.messages.settings.times
+        lag = times.delay_seconds + times.scrape_interval_seconds + 2 * times.evaluation_interval_seconds
+        return max(self.messages.rules[alert].keep_firing_seconds, lag if alert in INHIBITING else 0.0)
