@@ -18,6 +18,7 @@ import requests
 from prometheus_client.parser import text_string_to_metric_families
 
 from agent.shared.mounts import unmount_below
+from compose.serve.storage.writable import RESERVE_FILE
 from tests.harness.agents import batch_job, server_agents
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
@@ -181,7 +182,7 @@ def record(commit, out):
         (stored / "nomad.json").write_text(json.dumps(seen, indent=1) + "\n")
         for file in (each for each in stored.rglob("*") if each.is_file()):
             assert name.encode() not in file.read_bytes(), f"{file} names a path of this machine"
-        shutil.copytree(stored, out, ignore=shutil.ignore_patterns("*.lock"), dirs_exist_ok=True)
+        shutil.copytree(stored, out, ignore=shutil.ignore_patterns("*.lock", RESERVE_FILE), dirs_exist_ok=True)
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ from random import Random
 
 import pytest
 
+from compose.serve.alertmanager import stored as outbox
 from compose.serve.evidence.recorded import IncidentHistory
 from compose.serve.running.renames import KnownRegions
 from compose.serve.storage.state import RegionFiles
@@ -19,6 +20,8 @@ from telemetry.history.job_history import BACKUP_SECONDS, TIDY_SECONDS, HistoryP
 from telemetry.history.records import Log
 from telemetry.history.store import Damaged, HistoryStore, StoreError
 from telemetry.shared.clock import ManualClock
+from telemetry.shared.formats import Format
+from telemetry.shared.state_files import StateFile
 from tests.compose.why.bodies import NOW, allocation, crash, event
 from tests.compose.why.test_past import WEB, write
 from tests.telemetry.recovery.test_availability import near, recording
@@ -373,7 +376,8 @@ def test_other_state_files_are_kept_and_their_readable_entries_used(tmp_path, fo
 
     def read():
         incidents = IncidentHistory(state.incidents_file).incidents([])
-        return state.saved_state(), state.agents(), incidents, KnownRegions(tmp_path).stored_keys
+        posted = StateFile(state.outbox_file, Format.OUTBOX).read(outbox.decoded)
+        return state.saved_state(), state.agents(), incidents, posted, KnownRegions(tmp_path).stored_keys
 
     before = read()
     damaged = {}
